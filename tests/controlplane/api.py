@@ -82,6 +82,11 @@ class Answer:
         return self.causes.get("outcome", "")
 
     @property
+    def would_wait(self) -> bool:
+        """Of a dry run: whether the real request would wait for signatures. That of a setting passes, with a warning."""
+        return self.outcome == "DryRun" or any("countersign: DRY RUN" in each for each in self.warnings)
+
+    @property
     def fault(self) -> str:
         return self.causes.get("fault", "")
 

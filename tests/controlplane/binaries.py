@@ -32,7 +32,7 @@ BUILD_ENVIRONMENT = {"CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly -buildvcs=fal
 def _stamped(version: str) -> str:
     """Linker flags that tell a program of Kubernetes its version."""
     place = "k8s.io/component-base/version"
-    major, minor, _ = version.removeprefix("v").split(".")
+    major, minor, *_ = version.removeprefix("v").split(".")
     return f"{STRIPPED} -X {place}.gitVersion={version} -X {place}.gitMajor={major} -X {place}.gitMinor={minor}"
 
 
@@ -64,6 +64,12 @@ class Module:
     def source(self) -> Path:
         return HERE / "tools" / self.name
 
+    @property
+    def go(self) -> tuple[int, ...]:
+        """The oldest Go that compiles it."""
+        asked = re.search(r"^go (\d+)\.(\d+)", (self.source / "go.mod").read_text(), re.MULTILINE)
+        return tuple(map(int, asked.groups())) if asked else gotoolchain.OLDEST
+
 
 KUBERNETES = Module(
     "kubernetes",
@@ -77,14 +83,12 @@ KUBERNETES = Module(
 HELM = Module("helm", (Tool("helm", "helm.sh/helm/v4/cmd/helm"), Tool("kind", "sigs.k8s.io/kind")))
 CONFORMANCE = Module("conformance", (Tool("e2e.test", "k8s.io/kubernetes/test/e2e", STAMPED),))
 MODULES = (KUBERNETES, HELM, CONFORMANCE)
-# With KUBERNETES_VERSION=1.37, these replace those of KUBERNETES. Always compiled.
-NEWER = Module(
-    "kubernetes-1.37",
-    (
-        Tool("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver", _stamped("v1.37.2")),
-        Tool("kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager", _stamped("v1.37.2")),
-    ),
-)
+_SERVERS = ("kube-apiserver", "kube-controller-manager")
+# By KUBERNETES_VERSION, these replace those of KUBERNETES. Always compiled.
+NEWER = {
+    minor: Module(f"kubernetes-{minor}", tuple(Tool(name, f"k8s.io/kubernetes/cmd/{name}", _stamped(version)) for name in _SERVERS))
+    for minor, version in (("1.37", "v1.37.2"), ("1.38", "v1.38.0-rc.0"))
+}
 LOCAL_CLUSTER = ("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm")
 KIND_CLUSTER = ("kubectl", "helm", "kind")
 CONFORMANCE_TESTS = ("e2e.test",)
@@ -120,10 +124,12 @@ def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
     match os.environ.get("KUBERNETES_VERSION", ""):
         case "" | "1.36":
             pass
-        case "1.37":
-            found |= _built(NEWER, [tool for tool in NEWER.tools if tool.name in wanted], progress)
+        case minor if minor in NEWER:
+            found |= _built(NEWER[minor], [tool for tool in NEWER[minor].tools if tool.name in wanted], progress)
         case other:
-            raise HarnessError(f"KUBERNETES_VERSION is {other}. Choose 1.36 (the default) or 1.37; others run on kind, by KIND_NODE_IMAGE.")
+            raise HarnessError(
+                f"KUBERNETES_VERSION is {other}. Choose 1.36 (the default), {' or '.join(NEWER)}; others run on kind, by KIND_NODE_IMAGE."
+            )
     remaining = [name for name in wanted if name not in found]
     match os.environ.get("KUBERNETES_BINARIES", ""):
         case "":
@@ -176,7 +182,7 @@ def _built(module: Module, tools: list[Tool], progress: Progress) -> Mapping[str
     if all(path.exists() for path in paths.values()):
         return paths
     cache.require_space(cache.folder())
-    go = gotoolchain.find(progress)
+    go = gotoolchain.find(progress, module.go)
     with lock(folder.with_suffix(".lock"), lambda: progress.say(f"  waiting for another process that builds {module.name}")):
         if missing := [tool for tool in tools if not paths[tool.name].exists()]:
             with progress.step(f"compiling {module.name} (once)") as step:

@@ -22,7 +22,7 @@ from countersign.resources.types import (
 from tests.support.objects import KIRO, account, environment, namespace, person, snapshot, user
 
 AGENTS, PEOPLE, EVERYONE = ProtectFrom.AGENTS, ProtectFrom.PEOPLE, ProtectFrom.EVERYONE
-APPS, FLEETS = GroupResource("argoproj.io", "applications"), GroupResource("fleet.io", "fleets")
+APPS, FLEETS = GroupResource("argoproj.io", "rollouts"), GroupResource("fleet.io", "fleets")
 DEFAULT = environment(exclude=("kube-system",))
 PROD = environment("prod", selector=Selector({"tier": "prod"}), resources=(APPS, FLEETS))
 TEAM = environment("team", selector=Selector({"team": "payments"}), exclude=("scratch",))
@@ -54,8 +54,8 @@ MATCHING = [
     ("a claim by its namespace", deletion("persistentvolumeclaims", within="shop"), {"default", "prod"}),
     ("a claim in an excluded namespace", deletion("persistentvolumeclaims", within="kube-system"), {"prod"}),
     ("a claim's own labels do not matter", deletion("persistentvolumeclaims", within="payments", labels={"tier": "prod"}), {"default", "team"}),
-    ("a listed kind only by who lists it", deletion("applications.argoproj.io", within="shop"), {"prod"}),
-    ("a listed kind in a namespace of others", deletion("applications.argoproj.io", within="payments"), set()),
+    ("a listed kind only by who lists it", deletion("rollouts.argoproj.io", within="shop"), {"prod"}),
+    ("a listed kind in a namespace of others", deletion("rollouts.argoproj.io", within="payments"), set()),
     ("a listed kind of the cluster", deletion("fleets.fleet.io"), {"prod"}),
     ("a volume by its claim's namespace, and default", deletion("persistentvolumes", home="shop"), {"default", "prod"}),
     ("a volume of no claim", deletion("persistentvolumes"), {"default"}),
@@ -74,7 +74,7 @@ def test_which_environments_a_deletion_touches(change, expected):
 
 def test_what_takes_data_along_is_held_whatever_its_kind():
     """In the cluster by the environments of the namespaces that it owns, and by those that list its kind."""
-    inside = deletion("applications.argoproj.io", within="payments")
+    inside = deletion("rollouts.argoproj.io", within="payments")
     assert names(matching(inside, WORLD, AN_AGENT, losses=Losses())) == {"default", "team"}
     owned = replace(namespace("payments", {"team": "payments"}), owners=frozenset({"uid"}))
     world = replace(WORLD, namespaces={**WORLD.namespaces, "payments": owned})

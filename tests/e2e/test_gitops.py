@@ -247,7 +247,7 @@ def test_5_only_what_weakens_is_held(site, tool):
 
     def is_held():
         held_back[:] = [weaken()]
-        return any(word in held_back[0] for word in ("DRY RUN", "WAITING FOR HUMAN SIGNATURES"))
+        return "WAITING FOR HUMAN SIGNATURES" in held_back[0]
 
     waiting.until(is_held, "the weaker sync was to be held", explain=lambda: str(held_back))
     assert site.cluster.api.get(DEFAULT)["spec"]["approvals"]["required"] == 2

@@ -19,6 +19,7 @@ Right = tuple[str, str]
 """A verb, and a resource as `resource/subresource.group`."""
 
 RUNNING = [str(kind) if kind.group else f"{kind.resource}." for kind in guarded_kinds.RUNNING]
+SHARED = [f"{kind.resource}.{kind.group}" for kind in guarded_kinds.SHARED]
 
 SELDOM = {
     "webhook": {
@@ -28,7 +29,7 @@ SELDOM = {
         ("list", "persistentvolumes."): "are they all kept, where many claims go",
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
         ("get", "pods."): "an agent enters one",
-        **{("get", kind): "is the target there" for kind in RUNNING},
+        **{("get", kind): "is the target there" for kind in (*RUNNING, *SHARED)},
         **{("list", kind): "whose work is in a namespace" for kind in RUNNING},
         **{("list", f"{kind}."): "what would be lost" for kind in ("persistentvolumeclaims", "services")},
     },
@@ -57,7 +58,7 @@ SELDOM = {
         **{(verb, "customresourcedefinitions.apiextensions.k8s.io"): "an upgrade, or lost" for verb in ("get", "create", "update")},
         ("update", "secrets."): "a certificate is renewed",
         **{("get", f"{kind}."): "it owns a claim" for kind in ("configmaps", "pods")},
-        **{("get", kind): "is the target gone" for kind in RUNNING},
+        **{("get", kind): "is the target gone" for kind in (*RUNNING, *SHARED)},
         ("create", "subjectaccessreviews.authorization.k8s.io"): "an agent's rights are looked at",
         **{("list", f"{kind}."): "what would go with a namespace" for kind in ("configmaps", "persistentvolumeclaims", "pods", "services")},
         **{("list", f"{kind}.apps"): "what would go with a namespace" for kind in ("daemonsets", "deployments", "statefulsets")},

@@ -29,11 +29,11 @@ def ask(cluster, user, method, url, body=None, kind=MERGE, **params):
 
 def verdict(answer):
     """passed; held: people could sign for it; never: nobody could."""
+    if answer.would_wait:
+        return "held"
     if answer.ok:
         return "passed"
     text = answer.message
-    if answer.outcome == "DryRun":
-        return "held"
     assert "countersign" in text.lower() or "Agents never" in text, f"refused by somebody else: {answer.status} {text}"
     return "never"
 
@@ -207,6 +207,6 @@ def test_a_namespace_taken_out_by_its_labels(cluster, scene, team):
                 assert answer.ok, f"{who} by {road}: {answer.status} {answer.message}"
                 continue
             # By its status it is refused outright: that is no request that people sign for. To finalize it is to delete it: held, but from agents.
-            assert not answer.ok, f"{who} by {road} was let through"
+            assert verdict(answer) != "passed", f"{who} by {road} was let through"
             outright = road.startswith("status") or (road.startswith("finalize") and who == AGENT)
             assert verdict(answer) == ("never" if outright else "held"), f"{who} by {road}: {answer.message}"

@@ -20,7 +20,7 @@ pytestmark = [
     pytest.mark.nightly(reason="the oldest Kubernetes, and its upgrade"),
 ]
 NEWEST = "1.36"
-OLDEST = "1.34" if os.environ.get("KUBERNETES_VERSION") == "1.37" else "1.33"  # each emulates the three before it
+OLDEST = {"1.37": "1.34", "1.38": "1.35"}.get(os.environ.get("KUBERNETES_VERSION", ""), "1.33")  # each emulates the three before it
 MUTATING = path("mutatingadmissionpolicies")
 
 

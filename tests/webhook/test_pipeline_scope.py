@@ -28,13 +28,13 @@ def test_audit_mode_lets_through_and_says_so(story):
         ("persistentvolumeclaims", "ledger", "payments"),
         ("deployments", "web", "payments"),
         ("configmaps", "web", "payments"),
-        ("customresourcedefinitions", "applications.argoproj.io", ""),
+        ("customresourcedefinitions", "rollouts.argoproj.io", ""),
         ("agentidentities", "kiro", ""),
     ],
 )
 def test_people_of_an_environment_that_came_later_can_sign(story, plural, name, home):
     """It holds the change back now, so the round would wait for them in vain."""
-    listed = [{"group": "", "resource": "configmaps"}, {"group": "argoproj.io", "resource": "applications"}]
+    listed = [{"group": "", "resource": "configmaps"}, {"group": "argoproj.io", "resource": "rollouts"}]
     rules = {"protectFrom": "People", "resources": listed}
     story.change("protectedenvironments", "default", **rules, approvals={"teams": ["storage"]})
     story.reviewer("sam", teams=["storage"])
@@ -82,7 +82,7 @@ def test_a_claim_and_a_volume_are_signed_for_alone(story):
     assert story.delete("shop").reason is Reason.PENDING
 
 
-@pytest.mark.parametrize(("group", "plural"), [("autoscaling", "horizontalpodautoscalers"), ("argoproj.io", "applications")])
+@pytest.mark.parametrize(("group", "plural"), [("autoscaling", "horizontalpodautoscalers"), ("argoproj.io", "rollouts")])
 def test_a_listed_object_with_a_new_owner_is_held_like_its_deletion(story, group, plural):
     """The garbage collector deletes it together with that owner."""
     story.environment("apps", protectFrom="People", resources=[{"group": group, "resource": plural}])
@@ -97,7 +97,7 @@ def test_a_listed_object_with_a_new_owner_is_held_like_its_deletion(story, group
         assert story.sign(request, by=reviewer).allowed
     assert story.main.ask(asked).reason is Reason.APPROVED
     unchanged = story.world.review(dave, Operation.UPDATE, plural, "web", namespace="payments", old=new, new=new)
-    if plural != "applications":  # of other kinds, the API server sends only updates with a new owner
+    if plural != "rollouts":  # of other kinds, the API server sends only updates with a new owner
         assert story.main.ask(unchanged).reason is Reason.NOT_HELD
 
 
@@ -120,11 +120,11 @@ def test_what_owns_claims_waits_for_signatures_whatever_its_kind(story):
 
 def test_a_request_names_all_environments_that_hold_what_goes(story):
     """A listed kind is held by who lists it, and with claims by everybody around: those must be able to sign."""
-    story.environment("apps", resources=[{"group": "argoproj.io", "resource": "applications"}])
+    story.environment("apps", resources=[{"group": "argoproj.io", "resource": "rollouts"}])
     story.namespace("shop", claims=1)
-    story.world.create("applications", "web", namespace="shop", spec={})
-    own(story, "persistentvolumeclaims", "data-0", "applications", within="shop")
-    request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "applications", "web", namespace="shop")))
+    story.world.create("rollouts", "web", namespace="shop", spec={})
+    own(story, "persistentvolumeclaims", "data-0", "rollouts", within="shop")
+    request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "rollouts", "web", namespace="shop")))
     assert story.world.snapshot().requests[request].environments == ("apps", "default")
 
 

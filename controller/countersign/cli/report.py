@@ -16,6 +16,7 @@ from typing import Any, Final
 from countersign.audit.reading import EVER, records_in
 from countersign.audit.unwrapping import NoRecordError
 from countersign.cli.log import read_log, say
+from countersign.decision.identify import names_a_machine
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.durations import render_duration
@@ -233,7 +234,7 @@ def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
     """The people among the requesters who could not confirm their own changes. Raises KubectlError."""
     reviewers = items(cluster.read("get", f"reviewers.{GROUP}"), "items")
     able = {username for each in reviewers if items(each, "spec", "confirmingKeys") for username in items(each, "spec", "usernames")}
-    people = {row.requester for row in rows if "@" in row.requester or not row.requester.startswith("system:")}
+    people = {row.requester for row in rows if not names_a_machine(row.requester)}
     agents = {text(each, "metadata", "name") for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")}
     return sorted(people - able - agents)
 

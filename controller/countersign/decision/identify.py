@@ -70,6 +70,15 @@ BUILTIN_CONTROLLERS: Final = frozenset(
     {"system:kube-controller-manager"} | {f"{SERVICE_ACCOUNT}kube-system:{name}" for name in _CONTROLLERS}
 )
 
+# The clouds' own controllers run outside the cluster, and log in as users. Whole names only: a team may call its people `eks:…` too.
+_CLOUD_USERS: Final = (
+    "arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+",
+    "eks:(managed|addon-manager|node-manager)",
+    "(aks|hcp)Service",
+    "service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com",
+)
+MACHINES: Final = f"^(?s:system:.*|{'|'.join(_CLOUD_USERS)})$"
+"""The usernames of machines, for Python and for the API server's RE2."""
 
 _MOST_NAMED: Final = 10_000  # agents may have another username in each session
 
@@ -142,7 +151,7 @@ class Directory:
                 self._by_username.setdefault(folded(exact_username(subject)), []).append(entry)
 
     def identify(self, user: UserInfo) -> Actor:
-        """An agent if an AgentIdentity matches; a machine if the name begins with `system:`, as a ServiceAccount's does; else a human.
+        """An agent if an AgentIdentity matches; a machine by its name; else a human.
 
         The last result is kept, since one decision asks several times about the same user.
         """
@@ -154,7 +163,7 @@ class Directory:
         found = [(identity, subject) for identity, subject in self._candidates(user) if matches(subject, user)]
         if found:
             return _agent(user, found)
-        if user.username.startswith("system:"):
+        if names_a_machine(user.username):
             return Machine(user.username, user.username in BUILTIN_CONTROLLERS)
         return Human(user.username, self._people.get(user.username, ""))
 
@@ -178,6 +187,11 @@ class Directory:
                 self._named.clear()
             known = self._named[username] = self._identify(UserInfo(username))
         return known
+
+
+def names_a_machine(username: str) -> bool:
+    """A ServiceAccount, a part of Kubernetes, or a cloud's own controller."""
+    return re.fullmatch(MACHINES, username) is not None
 
 
 def exact_username(subject: Subject) -> str:

@@ -26,7 +26,17 @@ def _row(resource: str, words: str, *, label: str = "", namespaced: bool = True)
     return DataOwner(GroupResource(group, plural), words, label, namespaced)
 
 
+_DEPLOYERS: Final = (
+    _row("applications.argoproj.io", "Argo CD Application"),
+    _row("applicationsets.argoproj.io", "Argo CD ApplicationSet"),
+    _row("kustomizations.kustomize.toolkit.fluxcd.io", "Flux Kustomization"),
+    _row("helmreleases.helm.toolkit.fluxcd.io", "Flux HelmRelease"),
+)
+DEPLOYERS: Final = frozenset(row.resource for row in _DEPLOYERS)
+"""Their controllers delete what they deployed or adopted, in any namespace. No ownerReference shows what that is."""
+
 _ROWS: Final = (
+    *_DEPLOYERS,
     # Databases.
     _row("clusters.postgresql.cnpg.io", "PostgreSQL cluster"),
     _row("postgresclusters.postgres-operator.crunchydata.com", "PostgreSQL cluster"),

@@ -4,7 +4,7 @@ To guard another kind, add a row, and give the chart's roles rights on it. tests
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from countersign.resources.data_owners import DATA_OWNERS
@@ -48,6 +48,10 @@ def _running(resource: str, words: str) -> GuardedKind:
     return GuardedKind(GroupResource(group, plural), words, namespaced=True, losses=None, runs=True)
 
 
+def _shared(resource: str, words: str) -> GuardedKind:
+    return replace(_running(resource, words), namespaced=False)
+
+
 DELETIONS: Final = (
     GuardedKind(NAMESPACES, "namespace", signed="namespace", losses=None),
     GuardedKind(
@@ -76,6 +80,13 @@ DELETIONS: Final = (
         _running(f"{each.lower()}s.gateway.networking.k8s.io", each)
         for each in ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")
     ),
+    _shared("nodes", "Node"),
+    _shared("deviceclasses.resource.k8s.io", "DeviceClass"),
+    _shared("ingressclasses.networking.k8s.io", "IngressClass"),
+    _shared("priorityclasses.scheduling.k8s.io", "PriorityClass"),
+    _shared("runtimeclasses.node.k8s.io", "RuntimeClass"),
+    _shared("storageclasses.storage.k8s.io", "StorageClass"),
+    _shared("volumeattributesclasses.storage.k8s.io", "VolumeAttributesClass"),
 )
 """Deletions of these kinds are guarded. Environments list more."""
 
@@ -92,7 +103,10 @@ KINDS: Final[Mapping[GroupResource, GuardedKind]] = {row.resource: row for row i
 BUILT_IN: Final = frozenset(row.resource for row in (*DELETIONS, *_OF_OTHERS) if not row.runs)
 """Kinds that hold or own data."""
 
-RUNNING: Final = frozenset(row.resource for row in DELETIONS if row.runs)
+RUNNING: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
+SHARED: Final = frozenset(row.resource for row in DELETIONS if row.runs and not row.namespaced)
+"""Nodes and classes: workloads of every environment may depend on them. Only agents need signatures to delete them."""
+
 NOTED: Final = frozenset(kind for kind in BUILT_IN | RUNNING if KINDS[kind].namespaced)
 """Kinds on which the API server checks the note about the creator (policies/makers.py). On other kinds, anybody may write this note."""
 
