@@ -464,6 +464,13 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, grpcroutes, httproutes, tcproutes, tlsroutes, udproutes]
   verbs: [get]
+# Nodes and classes, when an agent asks to delete one.
+- {apiGroups: [""], resources: [nodes], verbs: [get]}
+- {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [get]}
+- {apiGroups: [node.k8s.io], resources: [runtimeclasses], verbs: [get]}
+- {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
+- {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
+- {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
 # They take the webhook configuration's place while something refuses its return.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
@@ -689,6 +696,13 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, grpcroutes, httproutes, tcproutes, tlsroutes, udproutes]
   verbs: [get, list]
+# Nodes and classes, when an agent asks to delete one.
+- {apiGroups: [""], resources: [nodes], verbs: [get]}
+- {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [get]}
+- {apiGroups: [node.k8s.io], resources: [runtimeclasses], verbs: [get]}
+- {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
+- {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
+- {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
 # Whether an agent may enter a pod.
 - apiGroups: [""]
   resources: [pods]
@@ -731,6 +745,7 @@ metadata:
     kube-countersign.dev/aggregate-to-webhook: "true"
 rules:
 - {apiGroups: [acid.zalan.do], resources: [postgresqls], verbs: [get, list]}
+- {apiGroups: [argoproj.io], resources: [applications, applicationsets], verbs: [get, list]}
 - {apiGroups: [capsule.clastix.io], resources: [tenants], verbs: [get, list]}
 - {apiGroups: [cassandra.datastax.com], resources: [cassandradatacenters], verbs: [get, list]}
 - {apiGroups: [ceph.rook.io], resources: [cephblockpools, cephclusters, cephfilesystems, cephobjectstores], verbs: [get, list]}
@@ -739,10 +754,12 @@ rules:
 - {apiGroups: [core.pingcap.com], resources: [clusters], verbs: [get, list]}
 - {apiGroups: [databases.spotahome.com], resources: [redisfailovers], verbs: [get, list]}
 - {apiGroups: [elasticsearch.k8s.elastic.co], resources: [elasticsearches], verbs: [get, list]}
+- {apiGroups: [helm.toolkit.fluxcd.io], resources: [helmreleases], verbs: [get, list]}
 - {apiGroups: [k8s.mariadb.com], resources: [mariadbs], verbs: [get, list]}
 - {apiGroups: [k8ssandra.io], resources: [k8ssandraclusters], verbs: [get, list]}
 - {apiGroups: [kafka.strimzi.io], resources: [kafkanodepools, kafkas, kafkatopics], verbs: [get, list]}
 - {apiGroups: [kubeflow.org], resources: [profiles], verbs: [get, list]}
+- {apiGroups: [kustomize.toolkit.fluxcd.io], resources: [kustomizations], verbs: [get, list]}
 - {apiGroups: [longhorn.io], resources: [volumes], verbs: [get, list]}
 - {apiGroups: [management.cattle.io], resources: [projects], verbs: [get, list]}
 - {apiGroups: [minio.min.io], resources: [tenants], verbs: [get, list]}

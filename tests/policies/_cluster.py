@@ -55,7 +55,7 @@ PAYMENTS = ProtectedEnvironment(
     ProtectFrom.PEOPLE,
     Selector({"team": "payments"}, (Requirement("tier", "In", ("prod",)),)),
     exclude=("payments-scratch",),
-    resources=(GroupResource("argoproj.io", "applications"),),
+    resources=(GroupResource("argoproj.io", "rollouts"),),
 )
 
 

@@ -12,7 +12,7 @@ ORDINARY = [
     (COORDINATION, "leases"),
     ("discovery.k8s.io", "endpointslices"),
     (NETWORKING, "networkpolicies"),
-    ("argoproj.io", "applications"),
+    ("argoproj.io", "appprojects"),
     ("cert-manager.io", "certificates"),
 ]
 RUNS = [

@@ -88,7 +88,7 @@ class TestWhatReachesTheWebhook:
             ("persistentvolumes", "", ""),
             ("customresourcedefinitions", CRDS, ""),
             ("persistentvolumeclaims", "", "anywhere"),
-            ("applications", "argoproj.io", "anywhere"),
+            ("rollouts", "argoproj.io", "anywhere"),
             ("protectedenvironments", GROUP, ""),
             ("agentidentities", GROUP, ""),
             ("reviewers", GROUP, ""),
@@ -159,7 +159,7 @@ class TestWhatReachesTheWebhook:
             ("system:serviceaccount:kube-system:pvc-protection-controller", "Everyone", []),
         ],
     )
-    @pytest.mark.parametrize(("resource", "group"), [("persistentvolumeclaims", ""), ("applications", "argoproj.io")])
+    @pytest.mark.parametrize(("resource", "group"), [("persistentvolumeclaims", ""), ("rollouts", "argoproj.io")])
     def test_inside_a_namespace_its_level_counts(self, user, level, entries, resource, group):
         if group and user == DEPLOYER:
             entries = []  # no environment for Everyone lists applications
@@ -190,7 +190,7 @@ class TestWhatReachesTheWebhook:
         for resource, new, old, more, entry in (
             ("persistentvolumeclaims", thing(ownerReferences=[owner]), thing(), inside, "people-inside"),
             ("persistentvolumeclaims/status", thing(ownerReferences=[owner]), thing(), inside, "people-inside"),
-            ("applications", thing(ownerReferences=[owner]), thing(), {**inside, "group": "argoproj.io"}, "people-inside"),
+            ("rollouts", thing(ownerReferences=[owner]), thing(), {**inside, "group": "argoproj.io"}, "people-inside"),
             ("persistentvolumes", thing(spec=free), thing(spec=claimed), {}, "people"),
             ("persistentvolumes", thing(spec={"persistentVolumeReclaimPolicy": "Delete"}), thing(spec={}), {}, "people"),
             ("namespaces/finalize", home, home, {}, "people"),

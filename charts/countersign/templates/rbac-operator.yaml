@@ -109,6 +109,13 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, grpcroutes, httproutes, tcproutes, tlsroutes, udproutes]
   verbs: [get]
+# Nodes and classes, when an agent asks to delete one.
+- {apiGroups: [""], resources: [nodes], verbs: [get]}
+- {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [get]}
+- {apiGroups: [node.k8s.io], resources: [runtimeclasses], verbs: [get]}
+- {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
+- {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
+- {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
 # They take the webhook configuration's place while something refuses its return.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]

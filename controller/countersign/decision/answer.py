@@ -22,7 +22,7 @@ class Reason(StrEnum):
     REJECTED = "Rejected"  # refuse: a reviewer said no
     NOT_KEPT = "NotKept"  # refuse: approved, but the operator has not kept its volumes yet
     LIMITED = "Limited"  # refuse: too many open change requests; this one was not opened
-    DRY_RUN = "DryRun"  # refuse: a dry run that would need signatures; no change request was written
+    DRY_RUN = "DryRun"  # refuse, or allow for settings: a dry run that would need signatures; no change request was written
     FORBIDDEN = "Forbidden"  # refuse: no signature can allow this
     LOCKED = "Locked"  # refuse: locked down after tampering, until a human lifts it
     INVALID = "Invalid"  # refuse: an object of ours that is not well formed, or a signature that does not count

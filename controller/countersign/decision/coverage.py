@@ -8,7 +8,7 @@ from countersign.decision.identify import Actor, Agent, Human, Machine, matches_
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import UnableError
-from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING
+from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
 from countersign.resources.profile import Profile
 from countersign.resources.types import Losses, Protect, ProtectedEnvironment, ProtectFrom, Reviewer
 
@@ -34,9 +34,13 @@ def matching(
     if kind == NAMESPACES:
         return snapshot.covering.of(deletion.target.name, deletion.labels)
     takes_data = kind in BUILT_IN or (losses is not None and losses.volumes != 0)
+    runs = kind in RUNNING or (kind in SHARED and isinstance(who, Agent))
+
+    def by_kind(e: ProtectedEnvironment) -> bool:
+        return kind in e.resources or (runs and protects_running(e, who, profile))
 
     def concerned(e: ProtectedEnvironment) -> bool:
-        return takes_data or kind in e.resources or (kind in RUNNING and protects_running(e, who, profile))
+        return takes_data or by_kind(e)
 
     if deletion.target.namespace:
         return tuple(filter(concerned, _around(deletion.held_in, snapshot)))
@@ -46,7 +50,7 @@ def matching(
     if takes_data:
         named = {deletion.held_in, *(losses.namespaces if losses else ())}
         affected = [each for each in snapshot.namespaces.values() if each.meta.name in named or deletion.target.uid in each.owners]
-        touched = (e for e in everything if kind in e.resources or any(e.covers(each.meta.name, each.labels) for each in affected))
+        touched = (e for e in everything if by_kind(e) or any(e.covers(each.meta.name, each.labels) for each in affected))
         return _with_default(tuple(touched), snapshot)
     return tuple(filter(concerned, everything))
 

@@ -9,7 +9,7 @@ from countersign.decision.answer import Reason
 from countersign.decision.classify import Deletion, GuardedChange, Relabelling, Setting
 from countersign.decision.coverage import Environments, Hold, hold, losing, matching
 from countersign.decision.emergency import glass_is_broken, lockdown_in
-from countersign.decision.identify import Actor, Agent, Human
+from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.own_work import is_own_work, notes_of
 from countersign.decision.quorum import Phase, Standing, standing
 from countersign.decision.request import Operation, UserInfo
@@ -137,6 +137,16 @@ def holding(
             return hold(losing(change, snapshot), who, user)
         case Setting():
             raise TypeError("settings have rules of their own")
+
+
+def dry_run_passes(facts: Facts) -> bool:
+    """Whether a dry run that only lacks signatures passes with a warning. It stores nothing, so it needs no live look.
+
+    Flux sends the real request, which opens the change request, only after its dry run has passed.
+    """
+    if isinstance(facts.change, Setting):
+        return not isinstance(facts.who, Agent)
+    return isinstance(facts.change, Relabelling) and isinstance(facts.who, Machine)
 
 
 def operation_of(change: GuardedChange) -> Operation:

@@ -6,10 +6,11 @@ from typing import Final
 from countersign.decision.coverage import protects_from
 from countersign.decision.needless import asker
 from countersign.decision.snapshot import Snapshot
+from countersign.resources.data_owners import DEPLOYERS
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import ChangeRequest, GroupResource, Mode, ProtectedEnvironment
 
-UNKEPT: Final = frozenset(
+UNKEPT: Final = DEPLOYERS | frozenset(
     GroupResource(group, resource)
     for group, resources in {
         "ceph.rook.io": ("cephblockpools", "cephclusters", "cephfilesystems", "cephobjectstores"),
@@ -21,7 +22,7 @@ UNKEPT: Final = frozenset(
     }.items()
     for resource in resources
 )
-"""Kinds whose controllers delete data that is in no volume claim. Countersign cannot keep this data."""
+"""Kinds whose controllers delete data that is in no volume claim that they own. Countersign cannot keep this data."""
 
 
 def kept_for(request: ChangeRequest, snapshot: Snapshot) -> timedelta:

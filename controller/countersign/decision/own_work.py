@@ -10,6 +10,7 @@ from typing import Final
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Actor, Human
 from countersign.decision.snapshot import Snapshot
+from countersign.resources.data_owners import DEPLOYERS
 from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, NOTED
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, PERSON
 from countersign.resources.outcomes import ReviewerVerdict
@@ -65,7 +66,7 @@ def is_own_work(
 
 def _may_be_own(environment: ProtectedEnvironment, deletion: Deletion) -> bool:
     """Whether the kind can be own work. A kind that the team lists cannot: its controller may delete other people's objects, as Argo CD's Application does."""
-    return environment.protect is Protect.EVERYTHING and deletion.kind in NOTED and deletion.kind not in environment.resources
+    return environment.protect is Protect.EVERYTHING and deletion.kind in NOTED - DEPLOYERS and deletion.kind not in environment.resources
 
 
 def _replaces_what_people_signed_for(target: Target, snapshot: Snapshot) -> bool:

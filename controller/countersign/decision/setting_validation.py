@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, Agent, is_glob, matches, means, shown
+from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, Agent, is_glob, matches, means, names_a_machine, shown
 from countersign.decision.lookalike import mistakable, unseen
 from countersign.decision.page import Page, passkey_errors
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
+from countersign.resources.data_owners import DEPLOYERS
 from countersign.resources.guarded_kinds import BUILT_IN
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP
 from countersign.resources.types import (
@@ -118,7 +119,7 @@ def check_environment(new: ProtectedEnvironment, snapshot: Snapshot, *, closed: 
     errors.extend(
         f"spec.resources names {kind}, which is guarded already. Leave it out."
         for kind in new.resources
-        if kind in BUILT_IN or kind.group == GROUP
+        if kind in BUILT_IN - DEPLOYERS or kind.group == GROUP  # stored environments list deployers
     )
     if new.protect_from is ProtectFrom.EVERYONE and _PODS in new.resources:
         errors.append(
@@ -259,7 +260,7 @@ def _username_errors(new: Reviewer, others: Iterable[Reviewer], snapshot: Snapsh
     for username in new.usernames:
         if owner := taken.get(folded(username)):
             yield f"The username {username!r} belongs to the Reviewer {owner} already. Only one person may have a username, in upper or lower case."
-        if folded(username).startswith("system:"):
+        if names_a_machine(username) or names_a_machine(folded(username)):
             yield f"The username {username!r} does not belong to a person. Register the name that the person logs in with."
         if isinstance(agent := snapshot.directory.identify(UserInfo(username)), Agent):
             if any(snapshot.identities[name].sponsor_from_username for name in agent.identities):

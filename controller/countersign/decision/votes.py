@@ -10,7 +10,7 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Final
 
-from countersign.decision.identify import Agent, Human, Machine
+from countersign.decision.identify import Agent, Human, Machine, names_a_machine
 from countersign.decision.page import Page, site_fault
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -142,7 +142,7 @@ def check_bearer(name: str, reviewer: Reviewer | None, request: ChangeRequest, s
     for username in reviewer.usernames:
         if isinstance(snapshot.directory.named(username), Agent):
             raise ApprovalRefused(Fault.AGENT, f"{name} has the username {username}, which belongs to an agent. Agents may not sign.")
-        if folded(username).startswith("system:"):
+        if names_a_machine(username) or names_a_machine(folded(username)):
             raise ApprovalRefused(Fault.SERVICE_ACCOUNT, f"{name} has the username {username}, which does not belong to a person.")
 
 

@@ -34,7 +34,7 @@ from countersign.policies.objects import (
     variable,
 )
 from countersign.policies.shards import SHARD_LETTERS, Shard
-from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, DELETIONS, RUNNING
+from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, DELETIONS, RUNNING, SHARED
 from countersign.resources.marks import label_value
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.resources.pod_kinds import RUNS
@@ -48,7 +48,7 @@ _GRANTS_RIGHTS: Final = [
     GroupResource("rbac.authorization.k8s.io", kind) for kind in ("clusterrolebindings", "clusterroles", "rolebindings", "roles")
 ]
 _HOLDS_DATA: Final = [
-    *sorted(BUILT_IN | RUNNING, key=str),
+    *sorted(BUILT_IN | RUNNING | SHARED, key=str),
     *(GroupResource("snapshot.storage.k8s.io", kind) for kind in ("volumesnapshotcontents", "volumesnapshots")),
     GroupResource("groupsnapshot.storage.k8s.io", "volumegroupsnapshotcontents"),
 ]

@@ -10,12 +10,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, is_glob
+from countersign.decision.identify import BUILTIN_CONTROLLERS, MACHINES, SERVICE_ACCOUNT, is_glob
 from countersign.kube.cel import FALSE, every, literal, literals, negated, some
 from countersign.resources.names import PERSON
 from countersign.resources.types import ProtectedEnvironment, Requirement, Selector, Subject, SubjectKind
 
 USERNAME: Final = 'request.userInfo.?username.orValue("")'
+_A_MACHINE: Final = f"{USERNAME}.matches({literal(MACHINES)})"
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 
@@ -109,12 +110,12 @@ def is_builtin() -> str:
 
 
 def is_human() -> str:
-    return negated(f'{USERNAME}.startsWith("system:")')
+    return negated(_A_MACHINE)
 
 
 def is_machine() -> str:
-    """A ServiceAccount or a `system:` name that is no built-in controller."""
-    return every(f'{USERNAME}.startsWith("system:")', negated(is_builtin()))
+    """A machine that is no built-in controller."""
+    return every(_A_MACHINE, negated(is_builtin()))
 
 
 def creator() -> str:

@@ -33,7 +33,7 @@ from countersign.policies.objects import (
 from countersign.policies.protected_metadata import keeps_owners
 from countersign.policies.shards import Shard
 from countersign.resources import levels
-from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, KINDS, RUNNING, SCALED, SERVICES, SETTINGS, STATEFUL_SETS
+from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, KINDS, RUNNING, SCALED, SERVICES, SETTINGS, SHARED, STATEFUL_SETS
 from countersign.resources.names import GROUP, HEARTBEAT, LABEL_PROTECTED
 from countersign.resources.profile import Profile
 from countersign.resources.types import GroupResource, Mode, Protect, ProtectedEnvironment, ProtectFrom
@@ -103,7 +103,7 @@ def _singly(site: Site, whole: Sequence[GroupResource]) -> tuple[list[GroupResou
 
 
 def _agents(site: Site, index: int, shard: Shard, environments: Sequence[ProtectedEnvironment]) -> Json:
-    running = RUNNING if _holds_running(site, environments) else ()
+    running = RUNNING | SHARED if _holds_running(site, environments) else ()
     whole = [*BUILT_IN, *running, *site.observed.kinds, *_listed(environments), *SETTINGS]
     singly, owns_data = _singly(site, whole)
     leaving = [Rule("", NAMESPACES, ["UPDATE"])] if _by_labels(environments) else []

@@ -152,11 +152,16 @@ def _printable(value: object) -> str:
     return json.dumps(value).replace("\x7f", "\\u007f")
 
 
+_COPIES: Final = ("kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/original", "objectset.rio.cattle.io/applied")
+"""Annotations in which kubectl, Argo CD, kapp and Fleet repeat the whole object. The digest binds them, but they fit in no line."""
+
+
 def _shown(obj: JsonObject) -> dict[str, Any]:
     """A change without our own labels and annotations. The digest does not bind those."""
     metadata = {key: value for key, value in mapping(obj, "metadata").items() if key in ("finalizers", "ownerReferences")}
     for marks in ("labels", "annotations"):
-        kept = {key: value for key, value in mapping(obj, "metadata", marks).items() if not _is_ours(key)}
+        hidden = _COPIES if marks == "annotations" else ()
+        kept = {key: value for key, value in mapping(obj, "metadata", marks).items() if not _is_ours(key) and key not in hidden}
         if kept:
             metadata[marks] = kept
     return {key: value for key, value in obj.items() if key not in ("status", "metadata", "apiVersion", "kind")} | {"metadata": metadata}

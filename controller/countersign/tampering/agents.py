@@ -28,7 +28,7 @@ from countersign.policies.objects import (
     variable,
 )
 from countersign.policies.shards import Shard
-from countersign.resources.guarded_kinds import DELETIONS
+from countersign.resources.guarded_kinds import DELETIONS, SHARED
 from countersign.resources.names import GROUP
 from countersign.resources.types import ProtectedEnvironment
 
@@ -107,7 +107,8 @@ def _statuses(environments: Sequence[ProtectedEnvironment]) -> list[Rule]:
     kind that is said to be stored no more can be taken out, and its objects are read no more.
     """
     listed = [kind for each in environments for kind in each.resources if "." not in kind.group or kind.group.endswith(".k8s.io")]
-    rules = rules_for([*(row.resource for row in DELETIONS), *listed], ["UPDATE"])
+    # Not of Nodes: each kubelet writes that status all the time, and must not wait for a policy.
+    rules = rules_for([*(row.resource for row in DELETIONS if row.resource not in SHARED), *listed], ["UPDATE"])
     return [replace(rule, resources=[f"{each}/status" for each in rule.resources]) for rule in rules]
 
 

@@ -30,7 +30,7 @@ from countersign.decision.classify import (
     leaves_no_replica,
 )
 from countersign.decision.confirmation import may_confirm
-from countersign.decision.decide import Permit, Withhold, losses_of, operation_of
+from countersign.decision.decide import Permit, Withhold, dry_run_passes, losses_of, operation_of
 from countersign.decision.earlier import ended_before
 from countersign.decision.emergency import lockdown_in
 from countersign.decision.entering import why_closed
@@ -232,6 +232,9 @@ class Review:
             name = current.meta.name if current and not verdict.next_round else ""
             touches = may_confirm(facts.who, facts.change.target, verdict.held, facts.snapshot, facts.now) is not None
             answer = refusal.dry_run(case, required_signatures(facts, verdict), name, confirming=touches)
+            if dry_run_passes(facts):
+                passing = Permit(Reason.DRY_RUN, verdict.held, verdict.request)
+                return with_context(request, facts.snapshot, passing, (f"countersign: {answer.message}",))
             return with_context(request, facts.snapshot, verdict, answer=answer)
         if not verdict.next_round and current is not None:
             answer = refusal.pending(case, current, verdict.standing, ended_before(current, facts))
