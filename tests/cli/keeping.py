@@ -3,7 +3,7 @@
 import base64
 import gzip
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
@@ -43,7 +43,17 @@ class KeepingCluster(FakeKubectl):
         self.put(binding | {"subjects": [{"name": "countersign-operator", "namespace": HOME}]})
         monkeypatch.setattr(kept.time, "sleep", lambda _: self.act())
 
-    def keep(self, namespace: str = "payments", *, claims: int = 2, number: int = 1, is_made: bool = True, **told: Any) -> str:
+    def keep(
+        self,
+        namespace: str = "payments",
+        *,
+        claims: int = 2,
+        number: int = 1,
+        is_made: bool = True,
+        stem: str = "data",
+        copies: Sequence[Json] = (),
+        **told: Any,
+    ) -> str:
         """People have signed for the deletion of a namespace with claims and a Deployment, or of another target with its claims.
 
         Returns the name of the record.
@@ -52,7 +62,7 @@ class KeepingCluster(FakeKubectl):
         objects = [manifest("Namespace", namespace)]
         volumes = []
         for index in range(claims):
-            volume, claim = f"pv-{namespace}-{number}-{index}", f"data-{index}"
+            volume, claim = f"pv-{namespace}-{number}-{index}", f"{stem}-{index}"
             objects.append(manifest("PersistentVolumeClaim", claim, namespace, volumeName=volume))
             volumes.append({"name": volume, "claim": f"{namespace}/{claim}", "size": "50Gi", "uid": f"{uid}-{index}", "policy": "Delete"})
             disk = manifest("PersistentVolume", volume, claimRef={"namespace": namespace, "name": claim, "uid": f"{uid}-{index}"})
@@ -63,6 +73,7 @@ class KeepingCluster(FakeKubectl):
         objects.append(manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
         if "target" in told:
             objects = [each for each in objects if each["kind"] == "PersistentVolumeClaim"]
+        objects += copies
         record = {
             "request": name,
             "target": {"group": "", "resource": "namespaces", "namespace": "", "name": namespace, "uid": uid},
@@ -81,6 +92,7 @@ class KeepingCluster(FakeKubectl):
         self.put(written)
         if not is_made:
             self.namespace(namespace, uid=uid, created=render_time(NOW - HOUR))
+            self.put(manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
         return name
 
     def namespace(self, name: str, *, uid: str = "new", created: str = render_time(LATER), by: str = "") -> None:
@@ -113,7 +125,8 @@ class KeepingCluster(FakeKubectl):
             if "--dry-run=server" not in arguments:
                 self.on_write()
                 patch = json.loads(next(each.partition("=")[2] for each in arguments if each.startswith("--patch=")))
-                self.objects[key]["metadata"]["annotations"] |= patch["metadata"]["annotations"]
+                notes = self.objects[key]["metadata"]["annotations"] | patch["metadata"]["annotations"]
+                self.objects[key]["metadata"]["annotations"] = {name: value for name, value in notes.items() if value is not None}
             return self.objects[key]
         self.made += 1
         self.on_write()
@@ -135,7 +148,7 @@ class KeepingCluster(FakeKubectl):
         if not self.operator_works:
             return
         for name, record in list(self.named("configmaps").items()):
-            notes, told = record["metadata"]["annotations"], json.loads(record["data"]["record"])
+            notes = record["metadata"]["annotations"]
             disks = [each for each in self.named("persistentvolumes").values() if name in text(each, "metadata", "annotations", MARK)]
             if DISCARD in notes:
                 del self.objects["configmaps", HOME, name]
@@ -143,12 +156,11 @@ class KeepingCluster(FakeKubectl):
                     disk["metadata"]["labels"] = {}
                     if disk["status"]["phase"] != "Bound":
                         del self.objects["persistentvolumes", "", disk["metadata"]["name"]]
-            elif UNDO in notes:
+            elif UNDO in notes and UNDONE not in notes:
                 homes = [name for name, each in self.named("namespaces").items() if each["metadata"]["uid"] in notes[UNDO].split(",")]
-                uids = {each["uid"] for each in told["volumes"]}
                 for disk in disks:
                     reference = disk["spec"]["claimRef"]
-                    if reference["namespace"] in homes and reference.get("uid") in uids and disk["status"]["phase"] != "Bound":
+                    if reference["namespace"] in homes and "uid" in reference and disk["status"]["phase"] != "Bound":
                         del reference["uid"]
                     claim = self.objects.get(("persistentvolumeclaims", reference["namespace"], reference["name"]))
                     if (
@@ -156,7 +168,11 @@ class KeepingCluster(FakeKubectl):
                         and "uid" not in reference
                         and claim["spec"].setdefault("volumeName", disk["metadata"]["name"]) == disk["metadata"]["name"]
                     ):
-                        reference["uid"], claim["status"], disk["status"] = "new", {"phase": "Bound"}, {"phase": "Bound"}
+                        reference["uid"], claim["status"], disk["status"] = (
+                            text(claim, "metadata", "uid"),
+                            {"phase": "Bound"},
+                            {"phase": "Bound"},
+                        )
 
     def bound(self) -> dict[str, str]:
         """The claims that have their volumes."""

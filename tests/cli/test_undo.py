@@ -29,7 +29,7 @@ def cluster(monkeypatch):
 def test_it_lists_what_can_come_back(cluster):
     cluster.keep()
     cluster.keep("alive", is_made=False)
-    cluster.objects["configmaps", HOME, cluster.keep("back")]["metadata"]["annotations"][UNDONE] = render_time(NOW)
+    cluster.objects["configmaps", HOME, cluster.keep("back", claims=0)]["metadata"]["annotations"][UNDONE] = render_time(NOW)
     show_kept(cluster, cluster.typing(), LATER)
     assert cluster.shown.splitlines()[:3] == [
         "NAME       KEPT               DELETED   BY                                  SIGNED BY   TIME LEFT",
@@ -40,7 +40,7 @@ def test_it_lists_what_can_come_back(cluster):
 
 def test_each_name_in_the_list_brings_back_its_own_row(cluster):
     """`undo payments` takes the newest deletion, also one that is undone already."""
-    first, second, undone = (cluster.keep(number=number) for number in (1, 2, 3))
+    first, second, undone = (cluster.keep(number=number, claims=0) for number in (1, 2, 3))
     show_kept(cluster, cluster.typing(), LATER)
     assert [line.split()[0] for line in cluster.shown.splitlines()[1:4]] == ["payments", second, first]
     cluster.objects["configmaps", HOME, undone]["metadata"]["annotations"][UNDONE] = render_time(NOW)
@@ -228,12 +228,12 @@ def test_what_came_back_already(cluster):
     del cluster.objects["deployments", "payments", "api"]
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
     assert "api" in cluster.named("deployments")
-    del cluster.objects["persistentvolumeclaims", "payments", "data-1"]
-    assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert "Deleted again since: claim payments/data-1. To see if that can come back: countersign undo" in cluster.shown
-    del cluster.objects["namespaces", "", "payments"]
-    with pytest.raises(CountersignError, match=r"no longer kept.* To list what can come back: countersign undo"):
-        undo(cluster, cluster.typing("y"), "payments", LATER)
+    for gone in (["data-1"], ["data-0", "data-1", "payments"]):
+        cluster.objects = {key: each for key, each in cluster.objects.items() if key[2] not in gone}
+        for name in OLD.keys() & gone:
+            cluster.objects["persistentvolumes", "", OLD[name]]["status"]["phase"] = "Released"
+        assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
+        assert cluster.bound() == OLD
 
 
 def test_a_deletion_that_nobody_has_made(cluster):

@@ -7,12 +7,11 @@ from pathlib import Path
 import pytest
 
 from tests.controlplane import waiting
-from tests.controlplane.api import OURS, path
+from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, claim, deployment, unique, volume
 from tests.demo.person import Person
 
 pytestmark = pytest.mark.local_only(reason="looks at the folders that kube-controller-manager deletes")
-MARK = f"{OURS}/kept"
 CONTENT = "what nobody has in Git"
 
 
@@ -65,14 +64,6 @@ def undo(cluster, request, home):
     assert ran.code == 0, ran.text
 
 
-def given_back(cluster, folder):
-    def holds():
-        found = cluster.api.get(path("persistentvolumes", folder.name))
-        return found["spec"]["persistentVolumeReclaimPolicy"] == "Delete" and MARK not in found["metadata"].get("labels", {})
-
-    return holds
-
-
 def test_a_claim_comes_back_and_its_volume_is_deleted_by_nobody(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
     folder = disk(cluster, disks, name)
@@ -82,7 +73,7 @@ def test_a_claim_comes_back_and_its_volume_is_deleted_by_nobody(cluster, disks, 
         "leave its disk in the cloud for good", f"countersign discard {request}"
     )
     undo(cluster, request, tmp_path)
-    waiting.until(given_back(cluster, folder), "the old policy was to come back")
+    assert phase(cluster, folder) == "Bound"
     assert has_data(folder)
 
 
@@ -99,7 +90,7 @@ def test_a_stateful_set_that_takes_its_claims_along(cluster, disks, tmp_path):
     cluster.api.wait_gone(held)
     waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
     undo(cluster, request, tmp_path)
-    waiting.until(given_back(cluster, folder), "the old policy was to come back")
+    assert phase(cluster, folder) == "Bound"
     assert has_data(folder)
 
 
@@ -130,3 +121,17 @@ def test_while_the_operator_is_down_an_approved_deletion_waits(cluster, disks):
     cluster.delete("kiro", url).passed()
     waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
     assert has_data(folder)
+
+
+def test_an_agents_own_volume_comes_back(cluster, disks, tmp_path):
+    name = cluster.namespace("kept")
+    url = path("persistentvolumeclaims", "data", namespace=name)
+    with cluster.api.patched(DEFAULT, {"ownWork": "24h"}):
+        cluster.api_as("kiro").create(path("persistentvolumeclaims", namespace=name), claim())
+        folder = disk(cluster, disks, name, claimed=False)
+        cluster.api.patch(url, {"metadata": {"labels": {"bind": "now"}}})  # otherwise Kubernetes looks only every 15 seconds
+        waiting.until(lambda: cluster.api.get(url)["status"]["phase"] == "Bound", "the claim was to be bound")
+        waiting.until(lambda: cluster.delete("kiro", url).outcome != "NotKept", "the volume was to be kept")
+        cluster.api.wait_gone(url)
+    undo(cluster, f"{name}/data", tmp_path)
+    assert (phase(cluster, folder), has_data(folder)) == ("Bound", True)

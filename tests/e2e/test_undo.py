@@ -74,10 +74,9 @@ def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, 
     assert cluster.api.get(path("configmaps", "settings", namespace=namespace))["data"] == {"currency": "EUR"}
     assert cluster.api.get(path("deployments", "api", namespace=namespace))["spec"]["replicas"] == 0
 
-    url = path("persistentvolumes", disk.name)
-    waiting.until(
-        lambda: cluster.api.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Delete", "the volume was to have its old policy back"
-    )
+    cluster.api.delete(path("namespaces", namespace))  # she begins again
+    ran = alice.run(f"kubectl countersign undo {namespace} --yes")
+    assert (ran.code, phase(cluster, namespace), (disk / "ledger").exists()) == (0, "Bound", True), ran.text
     again = cluster.delete_namespace("kiro", namespace).held()
     assert again != request, "what came back is nobody's own work"
     cluster.delete("kiro", path("persistentvolumeclaims", "data", namespace=namespace)).held()
@@ -168,3 +167,14 @@ def test_discarded_data_is_gone_at_once(cluster, namespace, disk, tmp_path):
     assert not disk.exists()
     nothing = alice.run(f"kubectl countersign undo {namespace} --yes")
     assert (nothing.code, "No data of" in nothing.text) == (1, True), nothing.text
+
+
+def test_an_emptied_namespace_comes_back_and_the_signature_ends(cluster, namespace, tmp_path):
+    request = cluster.delete_namespace("kiro", namespace).held()
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
+    url = path("deployments", "api", namespace=namespace)
+    cluster.delete("kiro", url).passed()
+    ran = Person.at(cluster.paths, "alice", tmp_path).run(f"kubectl countersign undo {namespace} --yes")
+    assert ran.code == 0, ran.text
+    cluster.delete("kiro", url).held()

@@ -35,7 +35,7 @@ def see(operator: Operator, *, after: timedelta = timedelta()) -> Json:
         operator.look(service)
     for document in operator.world.listed("changerequests"):
         operator.statuses.observe("changerequests", "MODIFIED", document)
-    found: Json = operator.world.listed("changerequests")[-1].get("status", {})
+    found: Json = [{}, *operator.world.listed("changerequests")][-1].get("status", {})
     return found
 
 

@@ -261,6 +261,7 @@ def test_a_deletion_that_was_never_made_leaves_all_as_it_was(story, operator, ho
     assert status["outcome"] in ("Rejected", "Expired")
     assert see(operator)["kept"] == ""
     assert policy(story.world, volume) == ("Delete", False)
+    see(operator, after=170 * HOUR)
     assert record(story.world, request) is None
 
 

@@ -26,15 +26,15 @@ def test_undo(story, operator):
         assert reference == {"namespace": "payments", "name": reference["name"]}
         phase(story.world, name, "Bound", uid=f"new-{name}")
     see(operator)
-    assert policy(story.world, volume) == ("Delete", False)
+    assert policy(story.world, volume) == ("Retain", True)
     assert "kube-countersign.dev/undone" in (record(story.world, request) or {})["metadata"]["annotations"]
     assert see(operator)["kept"].startswith("Brought back at")
-    see(operator, after=DAY)
+    see(operator, after=8 * DAY)
+    assert policy(story.world, volume) == ("Delete", False)
     assert record(story.world, request) is None
 
 
 def test_an_undo_before_anybody_has_seen_the_deletion(story, operator):
-    """The request still counts as approved then, and so does the deletion of what came back."""
     world = story.world
     made = world.create("statefulsets", "db", namespace="payments", spec={"replicas": 1})
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": made["metadata"]["uid"]}
@@ -48,8 +48,8 @@ def test_an_undo_before_anybody_has_seen_the_deletion(story, operator):
     see(operator)
     phase(world, volume, "Bound", uid="the-new-claim")
     for _ in range(3):
-        assert see(operator)["outcome"] == "Approved"
-    assert policy(world, volume) == ("Delete", False)
+        assert see(operator)["outcome"] == "Expired"
+    assert policy(world, volume) == ("Retain", True)
 
 
 def test_the_old_record_leaves_a_later_deletion_alone(story, operator):

@@ -17,7 +17,7 @@ from countersign.cli.kept import (
 )
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, ANNOTATION_UNDONE, LABEL_KEPT
+from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.terminal import Terminal, bold, green, red
@@ -43,7 +43,6 @@ def discard_command(arguments: Sequence[str]) -> int:
 def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool = False) -> int:
     """Delete the kept data of one deletion; without a name, of all. Returns when the disks are gone. Raises CountersignError."""
     chosen = [newest(cluster, terminal, name)] if name else records(cluster)
-    chosen = [each for each in chosen if ANNOTATION_UNDONE not in each.annotations]  # after an undo, nothing is kept any more
     volumes = {
         volume: each
         for volume, each in marked_volumes(cluster).items()
@@ -67,7 +66,7 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
     if not yes and ask(terminal, f"Nobody can undo it then. To go on, type {what}: ", "--yes") != answer:
         raise CountersignError("Nothing was changed.")
     for record in chosen:
-        mark(cluster, record, ANNOTATION_DISCARD, "true")
+        mark(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait(cluster, terminal, chosen, volumes)
     terminal.say(green("Done."), f" Volumes deleted: {len(released)}. Still in use, with their old policy: {len(in_use)}.")
     if in_use:

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 from countersign.cli.change_requests import username_of
 from countersign.kube.document import JsonObject, items, mapping, parse, text
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time
-from countersign.resources.names import LABEL_KEPT
+from countersign.kube.times import parse_time, render_time
+from countersign.resources.names import ANNOTATION_REVOKED, ANNOTATION_UNDO, GROUP, LABEL_KEPT, UNDONE
 from countersign.resources.quantity import bytes_in
 from countersign.reviewing.change_requests import in_one_unit, name_of, target_of
 from countersign.workstation.kubectl import NOT_INSTALLED, Cluster, KubectlError, at_once
@@ -69,6 +69,11 @@ class Record(NamedTuple):
             return [text(self.target, "name")]
         found = {text(each, "claim").partition("/")[0] for each in items(self.told, "volumes")}
         return sorted(found | {text(self.target, "namespace")} - {""})
+
+    @property
+    def given_to(self) -> list[str]:
+        """The UIDs of the namespaces that already get the data back."""
+        return list(filter(None, text(self.annotations, ANNOTATION_UNDO).split(",")))
 
     def objects(self) -> Sequence[JsonObject]:
         from base64 import b64decode  # noqa: PLC0415  # only undo needs them
@@ -142,7 +147,7 @@ def newest(cluster: Cluster, terminal: Terminal, name: str) -> Record:
 def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
     """The names of the records whose deletion was never made. Raises KubectlError.
 
-    A signed deletion of a namespace also allows those of its claims alone. So it counts as made once a volume has lost its claim.
+    A signed deletion of a namespace also allows those of its objects alone. So it counts as made once one of them is gone.
     """
     asked: dict[tuple[str, str], list[str]] = {}
     for each in kept:
@@ -152,7 +157,40 @@ def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
     standing = [each for each in kept if text(each.target, "uid") in alive]
     names = [text(disk, "name") for each in standing for disk in items(each.told, "volumes")]
     free = {name_of(disk) for disk in present(cluster, "persistentvolumes", names) if text(disk, "status", "phase") != "Bound"}
-    return {each.name for each in standing if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))}
+    standing = [each for each in standing if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))]
+    return {each.name for each in standing if not (each.is_namespace and _lacks_a_copy(cluster, each))}
+
+
+def _lacks_a_copy(cluster: Cluster, record: Record) -> bool:
+    copies: dict[str, list[str]] = {}
+    for each in record.objects():
+        if text(each, "kind") not in ("Namespace", "PersistentVolumeClaim"):
+            kind = f"{text(each, 'kind').lower()}.{text(each, 'apiVersion').rpartition('/')[0]}".rstrip(".")
+            copies.setdefault(kind, []).append(name_of(each))
+    return any(len(present(cluster, kind, names, record.called)) < len(names) for kind, names in copies.items())
+
+
+def volumes_of(cluster: Cluster, kept: Iterable[Record]) -> Mapping[str, JsonObject]:
+    """Those of the records' volumes that exist."""
+    names = (text(disk, "name") for each in kept for disk in items(each.told, "volumes"))
+    return {name_of(each): each for each in present(cluster, "persistentvolumes", names)}
+
+
+def has_released(record: Record, volumes: Mapping[str, JsonObject]) -> bool:
+    """Whether one of its volumes has no claim."""
+    return any(text(volumes.get(text(each, "name")), "status", "phase") not in ("", "Bound") for each in items(record.told, "volumes"))
+
+
+def revoke(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime) -> None:
+    """End the signatures of these records. Otherwise they would delete again what comes back. Raises CountersignError."""
+    for record in kept:
+        mark(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
+
+    def have_ended() -> bool:
+        requests = present(cluster, f"changerequests.{GROUP}", (each.name for each in kept))
+        return all(any(text(each, "type") == UNDONE for each in items(request, "status", "conditions")) for request in requests)
+
+    until(terminal, have_ended, "the operator has ended the old signatures", "Check that it runs, and is as new as this plugin.")
 
 
 def is_ending(document: JsonObject) -> bool:
@@ -181,9 +219,9 @@ def marked_volumes(cluster: Cluster) -> Mapping[str, JsonObject]:
     return {name_of(each): each for each in items(cluster.read("get", "persistentvolumes", f"--selector={LABEL_KEPT}=true"), "items")}
 
 
-def mark(cluster: Cluster, record: Record, annotation: str, value: str, *, dry_run: bool = False) -> None:
-    """Write an annotation on a record. A dry run checks early whether this person may do it. Raises KubectlError."""
-    patch = json.dumps({"metadata": {"annotations": {annotation: value}}})
+def mark(cluster: Cluster, record: Record, notes: Mapping[str, str | None], *, dry_run: bool = False) -> None:
+    """Write annotations on a record. A dry run checks early whether this person may do it. Raises KubectlError."""
+    patch = json.dumps({"metadata": {"annotations": notes}})
     document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": record.name, "namespace": record.own_namespace}}
     cluster.write("patch", document, "--type=merge", f"--patch={patch}", *(["--dry-run=server"] if dry_run else []))
 

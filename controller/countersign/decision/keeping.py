@@ -1,5 +1,6 @@
 """How long Countersign keeps the data of a signed deletion (docs/rules.md, What is kept). The operator keeps it, and the webhook waits for the operator."""
 
+from collections.abc import Iterable
 from datetime import timedelta
 from typing import Final
 
@@ -8,7 +9,7 @@ from countersign.decision.needless import asker
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.data_owners import DEPLOYERS
 from countersign.resources.guarded_kinds import NAMESPACES
-from countersign.resources.types import ChangeRequest, GroupResource, Mode, ProtectedEnvironment
+from countersign.resources.types import ChangeRequest, GroupResource, Mode, Protect, ProtectedEnvironment
 
 UNKEPT: Final = DEPLOYERS | frozenset(
     GroupResource(group, resource)
@@ -38,3 +39,13 @@ def kept_for(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
 
     holding = (each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE and holds(each))
     return max((each.keep_deleted for each in holding), default=timedelta())
+
+
+def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timedelta, timedelta]:
+    """For how long a volume may be own work, and for how long it is kept after that. The second is shorter than `keepDeleted`: previews cost disks."""
+    times = [
+        (each.own_work, min(each.own_work, each.keep_deleted))
+        for each in environments
+        if each.own_work and each.mode is Mode.ENFORCE and each.protect is Protect.EVERYTHING
+    ]
+    return max((free for free, _ in times), default=timedelta()), max((kept for _, kept in times), default=timedelta())

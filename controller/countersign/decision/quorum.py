@@ -114,6 +114,8 @@ def standing(
     result = tally(request, snapshot, environments=environments, who=who, now=now)
     if result.rejection is not None:
         return Standing(Phase.REJECTED, result, f"{result.rejection.reviewer} rejected it")
+    if request.undone:
+        return Standing(Phase.ENDED, result, "people undid it")
     if request.executed and request.operation != Operation.DELETE:
         return Standing(Phase.ENDED, result, "the change was made")
     if losses is not None and losses.exceed(request.losses):

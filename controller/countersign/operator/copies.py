@@ -162,3 +162,7 @@ def cleaned(document: JsonObject, version: str = "", kind: str = "") -> Json:
     if head["kind"] == "Namespace":
         rest = {}
     return head | rest
+
+
+def packed(documents: Collection[JsonObject]) -> bytes:
+    return gzip.compress(canonical(list(documents)).encode(), mtime=0)

@@ -1,19 +1,21 @@
 """The volumes and the records of kept deletions: as the watches show them, and each write to them."""
 
+import asyncio
 import base64
 import logging
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from datetime import datetime
 from typing import Final, Protocol
 
 from countersign.kube.api import Api, ConflictError, NotFoundError
 from countersign.kube.document import Json, JsonObject, canonical, text
 from countersign.kube.times import render_time
-from countersign.resources.kept import OBJECTS, KeptMark, KeptRecord, Volume, parse_record, parse_volume
-from countersign.resources.names import ANNOTATION_KEPT, ANNOTATION_UNDONE, LABEL_KEPT
+from countersign.resources.kept import OBJECTS, RETAIN, KeptMark, KeptRecord, Volume, parse_record, parse_volume
+from countersign.resources.names import ANNOTATION_KEPT, ANNOTATION_UNUSED, LABEL_KEPT
 
 _log = logging.getLogger(__name__)
 
+_AT_ONCE: Final = 50  # volumes that are written at the same time
 _VOLUMES: Final = "/api/v1/persistentvolumes"
 
 
@@ -55,6 +57,8 @@ class KeptObjects:
             if before is not None and before.uid == volume.uid and _number(before.version) > _number(volume.version):
                 return  # the watch is behind the answer to our own write
             self.volumes[name] = volume
+            if volume.is_held and volume != before:
+                self._wake()  # it may be somebody's own work
         if before is not None and before.mark:
             self._wake()
 
@@ -82,6 +86,14 @@ class KeptObjects:
             return
         self._hear_volume("MODIFIED", answer)
 
+    async def take(self, volume: Volume, record: str, until: datetime) -> None:
+        """Set the volume to Retain, and mark it. The patch fails if the volume has changed, since the mark could then have a wrong policy."""
+        policy = volume.policy
+        if volume.mark:
+            policy, until = volume.mark.policy, max(until, volume.mark.until)
+        mark = KeptMark(volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until)
+        await self.patch(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version)
+
     async def copies(self, record: KeptRecord) -> bytes:
         """The copies in a record, packed. Raises ApiError."""
         return base64.b64decode(text(await self._api.get(f"{self._path}/{record.name}"), "binaryData", OBJECTS))
@@ -98,12 +110,12 @@ class KeptObjects:
         try:
             answer = await self._api.create(self._path, body)
         except ConflictError:
-            answer = await self._api.patch(f"{self._path}/{name}", body)
+            answer = await self._api.patch(f"{self._path}/{name}", {**body, "metadata": {"annotations": {ANNOTATION_UNUSED: None}}})
         self._hear_record("MODIFIED", answer)
 
-    async def note_undone(self, record: KeptRecord, at: datetime) -> None:
+    async def note(self, record: KeptRecord, annotation: str, at: datetime) -> None:
         """Raises ApiError."""
-        note = {ANNOTATION_UNDONE: render_time(at)}
+        note = {annotation: render_time(at)}
         answer = await self._api.patch(f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}})
         self._hear_record("MODIFIED", answer)
 
@@ -114,6 +126,11 @@ class KeptObjects:
         except (NotFoundError, ConflictError):
             _log.info("the record %s was gone already", record.name)
         self.records.pop(record.name, None)
+
+
+async def for_each(volumes: Sequence[Volume], step: Callable[[Volume], Awaitable[None]]) -> None:
+    for start in range(0, len(volumes), _AT_ONCE):
+        await asyncio.gather(*map(step, volumes[start : start + _AT_ONCE]))
 
 
 def _number(version: str) -> int:

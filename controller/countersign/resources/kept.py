@@ -7,7 +7,17 @@ from typing import Final
 
 from countersign.kube.document import Json, JsonObject, canonical, items, mapping, parse, strings, text
 from countersign.kube.times import parse_time, render_time
-from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, ANNOTATION_UNDO, ANNOTATION_UNDONE, LABEL_KEPT
+from countersign.resources.names import (
+    ANNOTATION_DISCARD,
+    ANNOTATION_KEPT,
+    ANNOTATION_REVOKED,
+    ANNOTATION_UNDO,
+    ANNOTATION_UNDONE,
+    ANNOTATION_UNUSED,
+    LABEL_KEPT,
+    OWN_WORK,
+)
+from countersign.resources.types import Target
 
 RETAIN: Final = "Retain"
 OBJECTS: Final = "objects.json.gz"
@@ -44,6 +54,11 @@ class Volume:
     claim: str
     uid_of_claim: str
     mark: KeptMark | None
+    created: datetime | None
+
+    @property
+    def claimed_by(self) -> Target:
+        return Target("", "v1", "persistentvolumeclaims", self.claim, self.namespace, self.uid_of_claim)
 
     @property
     def is_held(self) -> bool:
@@ -78,6 +93,13 @@ class KeptRecord:
     undo: tuple[str, ...] = ()
     undone: datetime | None = None
     discard: bool = False
+    revoked: bool = False
+    unused: bool = False
+    requester: str = ""
+
+    @property
+    def is_own_work(self) -> bool:
+        return self.name.startswith(OWN_WORK)
 
 
 def parse_volume(document: JsonObject) -> Volume:
@@ -94,6 +116,7 @@ def parse_volume(document: JsonObject) -> Volume:
         claim=text(claim, "name"),
         uid_of_claim=text(claim, "uid"),
         mark=_mark(strings(document, "metadata", "annotations").get(ANNOTATION_KEPT, "")) if marked else None,
+        created=parse_time(created) if (created := text(document, "metadata", "creationTimestamp")) else None,
     )
 
 
@@ -113,6 +136,9 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
             undo=tuple(filter(None, (uid.strip() for uid in notes.get(ANNOTATION_UNDO, "").split(",")))),
             undone=parse_time(notes[ANNOTATION_UNDONE]) if ANNOTATION_UNDONE in notes else None,
             discard=notes.get(ANNOTATION_DISCARD) == "true",
+            revoked=ANNOTATION_REVOKED in notes,
+            unused=ANNOTATION_UNUSED in notes,
+            requester=text(written, "requester"),
         )
     except ValueError:
         return None
