@@ -245,7 +245,7 @@ class ApiLiveLook:
             path = _namespace_path(within) if within else "/api/v1"
             going = None if target.kind == NAMESPACES else {*(await self._claims_under(target, timeout, cached=False)).claims}
             found = await self._all(f"{path}/persistentvolumeclaims", what_owns, timeout) if going is None or going else []
-            claims = [each for each in found if going is None or _name_within(each, target) in going]
+            claims = [each for each in found if (not is_scratch(each) if going is None else _name_within(each, target) in going)]
         return [claim for claim in claims if text(claim, "spec", "volumeName")]
 
     async def claims(self, namespace: str, *, timeout: float) -> tuple[str, ...]:

@@ -124,13 +124,14 @@ def rejected(case: Case, request: ChangeRequest, sentence: str, until: datetime 
     )
 
 
-def not_kept(case: Case, request: ChangeRequest, volumes: Sequence[str]) -> Answer:
-    """People approved the deletion, but the operator has not kept the data yet. It needs some seconds."""
-    name = request.meta.name
+def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) -> Answer:
+    """The deletion is approved or own work, but the operator has not kept the data yet. It needs some seconds."""
+    name = request.meta.name if request else ""
+    state = f"SIGNED, BUT NOT KEPT YET: {name}" if name else "NOT KEPT YET"
     return _refusal(
         Reason.NOT_KEPT,
         _causes("NotKept", name, human=False),
-        f"SIGNED, BUT NOT KEPT YET: {name}. Send this same request again in 10 seconds. {case.undone}.",
+        f"{state}. Send this same request again in 10 seconds. {case.undone}.",
         f"Countersign first keeps the data, so that people can undo the deletion. It has not kept these volumes yet: {listed(volumes, _SHOWN)}.",
         "Not kept yet: send this same request again in 10 seconds. If this lasts for some minutes, tell the person you work for: "
         "Countersign's operator may be down.",

@@ -37,6 +37,14 @@ ANNOTATION_UNDONE: Final = f"{GROUP}/undone"
 ANNOTATION_DISCARD: Final = f"{GROUP}/discard"
 """On a record. With these, people ask the operator to bring the data back, or to delete it now."""
 
+ANNOTATION_REVOKED: Final = f"{GROUP}/revoked"
+"""On a record: people have undone something that its signatures cover. The operator then ends them, by the condition UNDONE of the change request."""
+UNDONE: Final = "Undone"
+ANNOTATION_UNUSED: Final = f"{GROUP}/unused"
+"""On the record of a namespace: its signatures have ended, and the namespace and its claims were still there."""
+OWN_WORK: Final = "own-work-"
+"""Begins the name of a record that nobody has signed for. The UID of its claim follows."""
+
 EXTRA_QUESTION: Final = f"{GROUP}/question"
 """In the extra fields of our own access reviews. It shows that the operator only asks, and that no agent tries the access."""
 

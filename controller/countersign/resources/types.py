@@ -294,6 +294,8 @@ class ChangeRequest:
     """None: the statement that follows from the other fields (signatures/statement.py), of which memory keeps no copy."""
     executed: bool = False
     """Whether the status says `Executed`. This can only end a round, and never allows a request."""
+    undone: bool = False
+    """Whether the status says that people have undone the change. That ends the round."""
 
 
 @dataclass(frozen=True, slots=True)

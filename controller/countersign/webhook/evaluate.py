@@ -12,7 +12,7 @@ from countersign.decision.coverage import Hold
 from countersign.decision.decide import Facts, Permit, Verdict, Withhold, current_round, decide, holding, may_be_own_work
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Actor, Agent
-from countersign.decision.keeping import kept_for
+from countersign.decision.keeping import kept_for, own_work_times
 from countersign.decision.registration import registration_is_closed
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.setting_changes import SettingHold, Writable, notes, setting_hold
@@ -199,7 +199,9 @@ def _in_the_place_of_others(facts: Facts) -> tuple[Target, ...]:
 
 
 def must_be_kept(judged: Judged) -> bool:
-    """Whether people have approved the deletion, and an environment says that its data must be kept."""
+    """Whether the deletion is approved or own work, and an environment says that its data must be kept."""
+    if judged.verdict.reason is Reason.OWN_WORK:
+        return own_work_times(judged.verdict.held)[1] > timedelta()
     approved = judged.verdict.request if isinstance(judged.verdict, Permit) else None
     return approved is not None and isinstance(judged.facts.change, Deletion) and kept_for(approved, judged.facts.snapshot) > timedelta()
 

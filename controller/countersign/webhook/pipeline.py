@@ -382,7 +382,6 @@ def _without_context(answer: Answer) -> Answer:
 def _not_kept(request: Request, judged: Judged, verdict: Permit, disks: Sequence[str]) -> Answer:
     """The refusal of an approved deletion while some of its data would be gone for good (docs/rules.md, What is kept)."""
     facts = judged.facts
-    assert verdict.request is not None
     case = refusal.Case(facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name)
     withheld = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)
     return with_context(request, facts.snapshot, withheld, answer=refusal.not_kept(case, verdict.request, disks))

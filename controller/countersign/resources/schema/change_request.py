@@ -7,9 +7,9 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, items, text
 from countersign.kube.times import render_time
-from countersign.resources.names import API_VERSION
+from countersign.resources.names import API_VERSION, UNDONE
 from countersign.resources.outcomes import Outcome
 from countersign.resources.schema.base import (
     API_GROUP,
@@ -212,6 +212,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         expires_at=spec.expires_at,
         statement=spec.statement,
         executed=text(obj, "status", "outcome") == Outcome.EXECUTED,
+        undone=any(text(each, "type") == UNDONE for each in items(obj, "status", "conditions")),
     )
 
 
