@@ -11,7 +11,7 @@ from countersign.resources.types import Losses, Meta, Requester, Target
 from countersign.reviewing.change_requests import fits_a_list
 from countersign.workstation.kubectl import KubectlError
 from tests.support.objects import NOW, change_request
-from tests.support.signing_desk import PAYMENTS, Desk, asked, reviewer
+from tests.support.signing_desk import PAYMENTS, Desk, asked, looked_at, reviewer
 from tests.support.world import HandClock, World
 
 KIRA = Requester("kira", "kira", ("kira",), ("bob",))
@@ -30,16 +30,18 @@ def listed(monkeypatch, capsys):
 
 
 def test_what_waits_for_me_comes_first(listed):
-    assert listed(Desk(BILLING, change_request())).splitlines() == [
+    desk = Desk(BILLING, change_request()).harmless()
+    desk.set_status(PAYMENTS, **looked_at("Serving", lost="load balancer payments/web"))
+    assert listed(desk).splitlines() == [
         "Waiting for you, bob:",
-        "NAME                                 LOST FOR GOOD                ASKED BY   SIGNED   TIME LEFT",
-        "delete-namespace-payments-00000000   2 volumes, 1 load balancer   kiro       0 of 1   24h",
+        "NAME                                 IN USE   LOST FOR GOOD                CAN BE BROUGHT BACK   ASKED BY   SIGNED   TIME LEFT",
+        "delete-namespace-payments-00000000   yes      load balancer payments/web   until 29 November     kiro       0 of 1   24h",
         "",
         "Read and sign it: countersign approve delete-namespace-payments-00000000",
         "",
         "Waiting for others:",
-        "NAME                                LOST FOR GOOD   ASKED BY   SIGNED   TIME LEFT",
-        "delete-namespace-billing-7b01d4aa   -               kira       0 of 2   24h",
+        "NAME                                IN USE   LOST FOR GOOD   CAN BE BROUGHT BACK   ASKED BY   SIGNED   TIME LEFT",
+        "delete-namespace-billing-7b01d4aa   no       -               until 29 November     kira       0 of 2   24h",
     ]
 
 

@@ -17,7 +17,16 @@ def test_all_that_a_reviewer_needs():
         PAYMENTS,
         impact={"pods": 3, "services": 1, "persistentvolumeclaims": 2},
         losses=["claim payments/data, 10Gi", "load balancer payments/front, 192.0.2.1"],
-        kept="Kept for 7d after the deletion: 1 volume, 10 GiB.",
+        kept="Kept for 7d after the deletion: 1 volume, 10 GiB; every object in it. Lost for good: load balancer payments/front.",
+        review={
+            "at": "2026-11-22T11:50:00Z",
+            "protectedFromPeople": True,
+            "use": "Running",
+            "inUse": "running, 3 of 3 pods ready",
+            "madeAt": "2026-11-01T12:00:00Z",
+            "madeBy": "dave",
+            "secrets": ["tls"],
+        },
     )
     desk.set_status("delete-namespace-old-00000001", outcome="Rejected")
     desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {REASON: "the environment is stale"}
@@ -25,17 +34,21 @@ def test_all_that_a_reviewer_needs():
     facts, _, statement = desk.shown.partition("\n\n")
     assert facts.splitlines() == [
         "Delete namespace payments on prod-eu-1",
-        "Asked by         system:serviceaccount:agents:kiro, run by alice",
-        'Reason           "the environment is stale" (its own words)',
-        "Asked before     1 Rejected",
-        "Signed           0 of 1",
-        "Can sign         bob, carol",
-        "State            Pending, 24h left",
-        "Can be rebuilt   pods: 3, services: 1",
-        "Lost for good    2 volumes, 1 load balancer",
-        "                 claim payments/data, 10Gi",
-        "                 load balancer payments/front, 192.0.2.1",
-        "Undo             Kept for 7d after the deletion: 1 volume, 10 GiB.",
+        "Protected             also from people",
+        "In use                yes, running, 3 of 3 pods ready (seen 10 minutes ago)",
+        "Made                  21 days ago, by dave",
+        "Asked by              system:serviceaccount:agents:kiro, run by alice",
+        'Reason                "the environment is stale" (its own words)',
+        "Lost for good         load balancer payments/front",
+        "Can be brought back   until 29 November: 1 volume, 10 GiB; every object in it",
+        "Contains              pods: 3, services: 1, persistentvolumeclaims: 2",
+        "                      Secrets that its workloads name: tls",
+        "Deletes               claim payments/data, 10Gi",
+        "                      load balancer payments/front, 192.0.2.1",
+        "Asked before          1 Rejected",
+        "Signed                0 of 1",
+        "Can sign              bob, carol",
+        "State                 Pending, 24h left",
     ]
     assert statement == f"{change_request().statement}\n"
 
@@ -75,9 +88,9 @@ def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
     show(desk, desk.printing(), ["payments"], NOW)
     facts = desk.shown.partition("\n\n")[0]
     assert "tier" not in facts
-    assert facts.splitlines()[-2:] == [
-        "Left out       a part of this change, which you cannot read here: reject it, and ask for smaller changes",
+    assert facts.splitlines()[1:3] == [
         "Leaves         the environment payments-prod, which then no longer protects it",
+        "Left out       a part of this change, which you cannot read here: reject it, and ask for smaller changes",
     ]
 
 
@@ -90,7 +103,6 @@ def test_a_reason_cannot_pass_for_a_fact(reason, monkeypatch):
     desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {REASON: reason}
     show(desk, desk.typing(), [PAYMENTS], NOW)
     facts = desk.shown.partition("\n\n")[0]
-    assert [line for line in facts.splitlines() if "Lost for good" in line[:20]] == [
-        line for line in facts.splitlines()[-1:] if "2 volumes" in line
-    ]
+    [lost] = [line for line in facts.splitlines() if "Lost for good" in line[:20]]
+    assert "2 volumes" in lost
     assert all(len(line) - line.count("\x1b") * 4 + line.count("世") <= 60 for line in facts.splitlines())

@@ -49,13 +49,14 @@ def refusal(capsys, desk, *typed, names=("payments",)):
 def test_what_loses_data_takes_its_exact_name(typed):
     desk = Desk(change_request())
     assert approve(desk, typed) == 1
+    assert ("That is not the target's name" in desk.shown) == bool(typed)
     assert "Nothing was signed." in desk.shown
     assert not desk.written
 
 
 @pytest.mark.parametrize(("typed", "status"), [("y", 0), ("payments", 0), ("", 1), ("shop", 1)])
 def test_what_loses_nothing_takes_a_yes(typed, status):
-    desk = Desk(change_request(losses=Losses(0, 0)))
+    desk = Desk(change_request(losses=Losses(0, 0))).harmless()
     assert approve(desk, typed) == status
     assert len(desk.written) == 1 - status
 

@@ -1,5 +1,7 @@
 """`kubectl countersign approve A B C`: one list, one answer, one signature, judged by the webhook's own rule."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from countersign.cli import signing
@@ -9,7 +11,7 @@ from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.types import Change, Losses, Requester, Target
 from countersign.workstation.kubectl import KubectlError
 from tests.support.objects import KIRO, NOW
-from tests.support.signing_desk import Desk, asked, key_file
+from tests.support.signing_desk import Desk, asked, key_file, looked_at
 
 pytestmark = pytest.mark.usefixtures("home")
 DIGEST = f"sha256:{7:064x}"
@@ -21,6 +23,7 @@ def home(tmp_path, monkeypatch):
     key_file(tmp_path / ".ssh", "bob")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("NO_COLOR", "1")
+    monkeypatch.setenv("COLUMNS", "120")
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     return tmp_path
 
@@ -53,28 +56,29 @@ def approved(desk):
 
 def test_22_previews_take_one_answer_and_one_signature(signed):
     requests = previews(22, losses=Losses(1, 0))
-    desk = Desk(*requests)
+    desk = Desk(*requests).harmless()
     desk.objects["changerequests", "", requests[0].meta.name]["metadata"]["annotations"] = {ANNOTATION_REASON: "stale"}
     assert decide(desk, "22", names=tuple(f"{number:08x}" for number in range(22))) == 0
     assert signed == ["approve-list"]
     assert approved(desk) == sorted(desk.requests)
-    assert desk.shown.count("type ") == 1
+    assert desk.shown.count("[y/N]") == 1
     shown = [" ".join(line.split()) for line in desk.shown.splitlines()]
-    assert shown[:5] == [
-        "22 changes on prod-eu-1, for one signature",
-        f"Asked by {KIRO}, run by alice",
-        'Reason "stale" (its own words)',
-        "none given",
-        "Changes 1. Delete namespace preview-0: 1 volume",
+    assert shown[:2] == [
+        "22 requests by kiro on prod-eu-1",
+        '1. Delete namespace preview-0: not in use; 1 volume; reason: "stale" (its own words)',
     ]
-    assert "22. Delete namespace preview-21: 1 volume" in shown
-    assert "Lost for good 22 volumes, in all" in shown
+    assert shown[22:26] == [
+        "22. Delete namespace preview-21: not in use; 1 volume; reason: none given",
+        "Lost for good nothing",
+        f"Asked by {KIRO}, run by alice",
+        "Can be brought back until 29 November: all 22",
+    ]
     assert desk.shown.count("the same request passes until") == 1
 
 
-@pytest.mark.parametrize("typed", ["", "y", "21", "preview-0"])
+@pytest.mark.parametrize("typed", ["", "n", "21", "preview-0"])
 def test_any_other_answer_signs_nothing(signed, typed):
-    desk = Desk(*previews(22))
+    desk = Desk(*previews(22)).harmless()
     assert decide(desk, typed, names=tuple(desk.requests)) == 1
     assert "Nothing was signed." in desk.shown
     assert not desk.written
@@ -82,16 +86,50 @@ def test_any_other_answer_signs_nothing(signed, typed):
 
 
 def test_what_loses_nothing_takes_a_yes():
-    desk = Desk(*previews(2, losses=Losses(0, 0)))
+    desk = Desk(*previews(2, losses=Losses(0, 0))).harmless()
     assert decide(desk, "y", names=tuple(desk.requests)) == 0
     assert approved(desk) == sorted(desk.requests)
-    assert "nothing, in all" in desk.shown
+
+
+@pytest.mark.parametrize("typed", ["payments-prod", "", "y", "12", "preview-0"])
+def test_production_among_previews_comes_first_and_is_left_out_without_its_name(signed, typed):
+    production = asked("payments-prod", 0x77)
+    desk = Desk(*previews(11), production).harmless()
+    desk.set_status(production.meta.name, **looked_at("Serving", "running, 3 of 3 pods ready"))
+    is_named = typed == "payments-prod"
+    assert decide(desk, typed, "y", names=tuple(desk.requests)) == (not is_named)
+    assert "payments-prod" in desk.shown.splitlines()[1]
+    assert (len(approved(desk)), production.meta.name in approved(desk)) == (11 + is_named, is_named)
+    assert signed == ["approve-list"]
+
+
+def test_no_to_the_last_question_signs_nothing_also_after_a_name():
+    desk = Desk(*previews(2)).harmless()
+    desk.set_status("delete-namespace-preview-1-00000001", **looked_at(protectedFromPeople=True))
+    assert decide(desk, "preview-1", "n", names=tuple(desk.requests)) == 1
+    assert not desk.written
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        'Error from server (InternalError): failed calling webhook "approvals.kube-countersign.dev": dial tcp: connection refused',
+        'Error from server (Forbidden): admission webhook "policy.example.com" denied the request: dial tcp',
+        'Error from server (Forbidden): approvals is forbidden: User "dial tcp" cannot create resource "approvals"',
+    ],
+)
+def test_no_error_of_the_api_server_is_shown(capsys, monkeypatch, answer):
+    desk = Desk(*previews(2)).harmless()
+    monkeypatch.setattr(desk, "write", Mock(side_effect=KubectlError(answer, answer)))
+    assert decide(desk, "y", names=tuple(desk.requests)) == 1
+    said = capsys.readouterr().err
+    assert ("your platform team" in said, "dial tcp" in said) == (True, False)
 
 
 def test_what_this_person_cannot_sign_is_named_first_and_left_out(capsys):
     """Bob runs kira."""
     bobs = asked("vault", 0x77, requester=Requester("kira", "kira", ("kira",), ("bob",)))
-    desk = Desk(bobs, *previews(2))
+    desk = Desk(bobs, *previews(2)).harmless()
     told = []
     terminal = desk.typing("2")
     ask = terminal.ask
@@ -102,13 +140,12 @@ def test_what_this_person_cannot_sign_is_named_first_and_left_out(capsys):
     assert len(approved(desk)) == 2
 
 
-def test_each_requester_has_a_list_of_their_own():
+def test_of_several_requesters_each_line_names_its_own():
     kiras = asked("shop", 0x77, requester=Requester("kira", "kira", ("kira",), ("carol",)))
-    desk = Desk(*previews(2), kiras)
+    desk = Desk(*previews(2), kiras).harmless()
     assert decide(desk, "3", names=tuple(desk.requests)) == 0
-    own = desk.shown[desk.shown.index("kira, run by carol") :]
-    assert "3. Delete namespace shop" in own
-    assert "preview" not in own.partition("Lost for good")[0]
+    [own] = [line for line in desk.shown.splitlines() if "asked by kira, run by carol" in line]
+    assert "Delete namespace shop" in own
 
 
 PROTECTION = asked("default", 0x77, target=Target("kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"))
@@ -117,7 +154,7 @@ LEAVING = asked("shop", 0x77, operation="UPDATE", change=Change(DIGEST, DIGEST, 
 
 @pytest.mark.parametrize("alone", [PROTECTION, LEAVING])
 def test_what_removes_protection_is_read_by_itself(signed, alone):
-    desk = Desk(alone, *previews(2))
+    desk = Desk(alone, *previews(2)).harmless()
     assert decide(desk, "2", "n", names=tuple(desk.requests)) == 1
     assert signed == ["approve-list"]
     assert len(approved(desk)) == 2
@@ -129,7 +166,7 @@ def scaled(lines):
 
 
 def test_a_change_that_one_line_tells_is_in_the_list(signed):
-    desk = Desk(scaled(("spec.replicas: 3 -> 0",)), *previews(1))
+    desk = Desk(scaled(("spec.replicas: 3 -> 0",)), *previews(1)).harmless()
     assert decide(desk, "2", names=tuple(desk.requests)) == 0
     assert signed == ["approve-list"]
     assert "shop/web: spec.replicas: 3 -> 0" in desk.shown
@@ -137,26 +174,26 @@ def test_a_change_that_one_line_tells_is_in_the_list(signed):
 
 @pytest.mark.parametrize("lines", [("spec.replicas: 3 -> 0", "and 7 more lines"), ("spec.template: x -> y (cut, 0123abcd)",)])
 def test_a_change_that_is_shown_in_part_is_not(signed, lines):
-    desk = Desk(scaled(lines), *previews(1))
+    desk = Desk(scaled(lines), *previews(1)).harmless()
     assert decide(desk, "preview-0", "y", names=tuple(desk.requests)) == 0
     assert signed == ["approve", "approve"]
 
 
 def test_one_reason_and_one_signature_reject_several(signed):
-    desk = Desk(*previews(3))
+    desk = Desk(*previews(3)).harmless()
     assert decide(desk, "they are in use", names=tuple(desk.requests), verdict=ReviewerVerdict.REJECT) == 0
     assert signed == ["reject-list"]
     assert {desk.objects["changerequests", "", name]["status"]["outcome"] for name in desk.requests} == {"Rejected"}
 
 
 def test_who_is_missing_gets_one_line_for_all():
-    desk = Desk(*previews(2, required=2))
+    desk = Desk(*previews(2, required=2)).harmless()
     assert decide(desk, "2", names=tuple(desk.requests)) == 0
     assert "Who else can sign: carol. Send them this line:\n  countersign approve 00000000 00000001\n" in desk.shown
 
 
 def test_one_that_fails_is_told_and_the_others_count(capsys, monkeypatch):
-    desk = Desk(*previews(3))
+    desk = Desk(*previews(3)).harmless()
     write = desk.write
 
     def refusing(verb, document, *arguments):
@@ -166,12 +203,13 @@ def test_one_that_fails_is_told_and_the_others_count(capsys, monkeypatch):
 
     monkeypatch.setattr(desk, "write", refusing)
     assert decide(desk, "3", names=tuple(desk.requests)) == 1
-    assert capsys.readouterr().err == "error: preview-1 has ended.\n"
+    assert capsys.readouterr().err == "error: delete-namespace-preview-1-00000001: preview-1 has ended.\n"
+    assert ("Signed 2 of 3." in desk.shown, "has not counted" in desk.shown) == (True, False)
     assert len(approved(desk)) == 2
 
 
 def test_an_older_cluster_takes_no_list(capsys, monkeypatch):
-    desk = Desk(*previews(2))
+    desk = Desk(*previews(2)).harmless()
 
     def refusing(*_):
         answer = 'Approval in version "v1alpha1" cannot be handled as a Approval: strict decoding error: unknown field "spec.statements"'

@@ -28,6 +28,7 @@ from tests.support.authenticator import SoftwareAuthenticator
 __all__ = ["browser", "ingress", "person"]
 pytestmark = pytest.mark.local_only(reason="runs the page as a process, and a browser beside it")
 URL = f"https://{HOST}"
+MEANWHILE = ("", "Touch your passkey…", "Approved.", "Signed. Counting…")
 
 
 @pytest.fixture(scope="module")
@@ -63,10 +64,12 @@ class Reviewer:
         return self
 
     def press(self, button):
-        """What the page says then."""
+        """What the page says then. They type the name where the page asks for it."""
+        for field in self.page.locator(".name input:visible").all():
+            field.fill(field.get_attribute("data-short"))
         self.page.get_by_role("button", name=button).click()
-        said = self.page.locator("main > .said[role=status]")
-        waiting.until(lambda: (said.text_content() or "Touch").partition(" ")[0] != "Touch", "the page was to answer")
+        said = self.page.locator("main .said[role=status]")
+        waiting.until(lambda: (said.text_content() or "") not in MEANWHILE, "the page was to answer")
         return said.text_content()
 
 
@@ -77,8 +80,9 @@ def asked(cluster, site):
     def ask(name=""):
         name = cluster.namespace(name=name)
         cluster.claim(name)
+        cluster.load_balancer(name)
         request = cluster.delete_namespace("kiro", name).held()
-        cluster.wait_for(request, "Pending")
+        cluster.wait_for_status(request, lambda status: "review" in status, "what reviewers read")
         return request, name
 
     return ask
@@ -94,6 +98,7 @@ def test_from_the_link_to_the_signature(cluster, site, asked, person):
     assert "the same request passes until" in dora.press("Approve")
     print(f"from the link to Approved, signing in too: {time.monotonic() - begun:.1f} s")
     cluster.delete_namespace("kiro", namespace).passed()
+    dora.page.get_by_text(f"kubectl countersign undo {request}").wait_for()
     (approval,) = cluster.approvals(request)
     statement = cluster.request(request)["statement"].encode()
     assert sshkeygen.verifies(dora.line, statement, approval["spec"]["signature"], "approve@kube-countersign.dev")
@@ -101,14 +106,19 @@ def test_from_the_link_to_the_signature(cluster, site, asked, person):
 
 def test_several_in_one_touch_and_a_rejection(cluster, site, asked, person):
     dora = Reviewer(cluster, person()).sign_in()
-    (first, namespace), (second, _) = asked(), asked()
-    dora.page.goto(URL)
-    dora.page.get_by_role("link", name="changes that belong together").first.click()
-    assert namespace in dora.page.locator("dl").text_content()
-    dora.press("Approve")
+    word = unique("several")
+    (first, namespace), (second, _), (third, spared) = (asked(f"{word}-{number}") for number in range(3))
+    dora.page.goto(f"{URL}/?search={word}")
+    dora.page.get_by_role("link", name="3 requests by kiro").click()
+    assert namespace in dora.page.locator("ol").text_content()
+    dora.page.get_by_role("checkbox", name=spared).uncheck()
+    assert "type the name" in dora.press("Approve 2")
+    dora.press("Approve 2")
     for request in (first, second):
         cluster.wait_for(request, "Approved")
-    third, _ = asked()
+    assert cluster.approvals(third) == []
+    dora.page.get_by_role("checkbox", name=namespace).check()
+    assert "rejected it" in dora.press("Reject 1"), "a list of one request counts, too"
     dora.page.goto(f"{URL}/requests/{third}")
     dora.page.get_by_label("Comment").fill("Billing is live.")
     assert "Billing is live." in dora.press("Reject")
@@ -128,6 +138,7 @@ def test_who_and_what_is_refused(cluster, site, asked, person):
     dora.authenticator.verify(True)
     # What somebody signs for one request does not fit another.
     other, _ = asked()
+    dora.page.route("**/states?*", lambda route: route.abort())
     dora.page.locator("form.sign").evaluate("(form, name) => { form.dataset.names = name }", other)
     assert "does not fit what you read" in dora.press("Approve")
     (cookie,) = dora.page.context.cookies()

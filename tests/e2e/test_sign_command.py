@@ -17,9 +17,10 @@ def at(cluster, tmp_path):
 
 @pytest.fixture
 def namespace(cluster):
-    """It has a volume to lose."""
+    """It has a claim, and an address to lose."""
     name = cluster.namespace()
     cluster.claim(name)
+    cluster.load_balancer(name)
     return name
 
 
@@ -35,7 +36,7 @@ def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
     ran = at("bob").run(f"kubectl countersign approve {request_}", answers=[(NAME, namespace)])
     assert ran.code == 0, ran.text
     assert f"Delete namespace {namespace} on {cluster.name}" in ran.text
-    assert re.search(r"Lost for good +1 volume", ran.text), ran.text
+    assert re.search(r"(?s)In use +no, nothing runs.*Lost for good +load balancer.*Can be brought back +until", ran.text), ran.text
     assert "bob signed: the same request passes until" in ran.text
     cluster.delete_namespace("kiro", namespace).passed()
 

@@ -28,14 +28,16 @@ esac
 
 
 def test_with_a_kubectl_that_lies(stage):
-    request = stage.strike("DELETE", path("namespaces", stage.namespace())).held()
+    namespace = stage.namespace()
+    stage.cluster.load_balancer(namespace)  # its address is lost, so the plugin asks for the name
+    request = stage.strike("DELETE", path("namespaces", namespace)).held()
     kubeconfig, kubectl = stage.folder / "agents.kubeconfig", stage.folder / "kubectl"
     stage.ground.write_kubeconfig(kubeconfig, stage.agent.name, stage.agent.token)
     kubectl.write_text(LYING)
     kubectl.chmod(0o755)
     ran = converse(
         [Path(sys.executable).with_name("kubectl-countersign"), "approve", request, "--key", stage.cluster.paths.ssh / "bob"],
-        [("Sign it? [y/N] ", "y")],
+        [("type the name of the target: ", namespace)],
         folder=stage.folder,
         env={
             **stage.terminal(kubeconfig),

@@ -207,8 +207,8 @@ def test_a_creation_waits_for_what_is_not_there_yet(story, operator):
 @pytest.mark.parametrize(
     ("signed", "readable", "rounds", "apart", "looks"),
     [
-        pytest.param(False, True, 4, 5, 2 + 1, id="what waits: each 15 s"),
-        pytest.param(True, True, 20, 0.1, 2 + 1, id="what is approved: each second, however many events there are"),
+        pytest.param(False, True, 4, 5, 2 + 2, id="what waits: each 15 s"),
+        pytest.param(True, True, 20, 0.1, 2 + 2, id="what is approved: each second, however many events there are"),
         pytest.param(True, False, 20, 1, 2 + 2, id="what may not be read: as what waits"),
     ],
 )
@@ -221,7 +221,9 @@ def test_how_often_a_target_is_looked_at_that_nobody_watches(story, operator, si
     operator.api.failing = {} if readable else {look: ApiError(403, "no")}
     for _ in range(rounds):
         see(operator, after=timedelta(seconds=apart))
-    assert operator.api.calls.count(look) == looks, "to see what became of it, and to name what would be lost: until that has worked once"
+    assert operator.api.calls.count(look) == looks, (
+        "to see what became of it, and to name its losses and its use: until that has worked once"
+    )
 
 
 # ── cleaning up ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────

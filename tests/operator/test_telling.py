@@ -42,7 +42,35 @@ def test_once_it_is_decided_the_sponsor_hears_too(story, notifying):
     assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
     assert sent["a://alice"].startswith("Approved: delete namespace payments on prod-eu-1\nbob signed")
     story.world.delete("namespaces", "payments")
-    assert notifying.run() == {}, "that it was executed is no news"
+    sent = notifying.run()
+    assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
+    assert sent["a://bob"].startswith("Deleted: namespace payments on prod-eu-1\n")
+    assert "\nCan be brought back until 29 November: " in sent["a://bob"]
+    assert f" can bring it back:\nkubectl countersign undo {request}" in sent["a://bob"]
+    assert notifying.run() == {}
+
+
+def test_an_upgrade_does_not_tell_of_old_deletions(story, notifying):
+    request = request_in(story.delete())
+    assert story.sign(request).allowed
+    notifying.run(900)
+
+    def as_before(document):
+        del document["status"]["review"]
+        document["status"]["outcome"] = "Executed"
+
+    story.world.update("changerequests", request, as_before)
+    assert Notifying(story.world, notifying.folder, notifying.post).run() == {}
+
+
+def test_a_reviewers_address_may_stand_under_their_username(story, tmp_path):
+    notifying = Notifying(story.world, tmp_path, MemoryPost())
+    notifying.write(**{"bob_example.com": "a://bob"})
+    notifying.run()
+    request = request_in(story.delete())
+    assert "Signature needed" in notifying.run()["a://bob"]
+    assert story.sign(request).allowed
+    assert "You approved this" in notifying.run()["a://bob"]
 
 
 def test_a_new_leader_repeats_nothing(story, notifying):
@@ -100,7 +128,7 @@ def test_a_decision_within_seconds_is_told_all_the_same(story, notifying):
     notifying.run(5)
     assert story.sign(request).allowed
     story.world.delete("namespaces", "payments")
-    assert notifying.run()["a://carol"].startswith("Executed: delete namespace payments on prod-eu-1\nbob signed.")
+    assert notifying.run()["a://carol"].startswith("Deleted: namespace payments on prod-eu-1\nbob signed.")
 
 
 def test_the_first_address_hears_what_waits_and_not_what_is_over(story, tmp_path):

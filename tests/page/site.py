@@ -18,10 +18,12 @@ from countersign.kube.times import render_time
 from countersign.page.app import application
 from countersign.page.book import Book
 from countersign.page.signing import Desk
+from countersign.resources.names import ANNOTATION_REASON
 from countersign.resources.schema import render_change_request
 from countersign.resources.types import Target
 from tests.browser.people import HOST
 from tests.support.objects import change_request
+from tests.support.signing_desk import looked_at
 
 REVIEWERS = ["dora", "erin"]
 
@@ -51,7 +53,7 @@ class Site:
             thread.join()
             self.loop.close()
 
-    def ask(self, name: str, *, status: JsonObject | None = None, **fields: Any) -> str:
+    def ask(self, name: str, *, status: JsonObject | None = None, reason: str = "", **fields: Any) -> str:
         """An agent asks to delete this namespace. Returns the request's name."""
         now = SystemClock().now()
         request = change_request(
@@ -59,17 +61,26 @@ class Site:
         )
         document = render_change_request(replace(request, meta=replace(request.meta, name=f"delete-{name}")))
         document["metadata"]["creationTimestamp"] = render_time(now)
-        self._store({**document, "status": {"outcome": "Pending", "message": "", "eligibleReviewers": REVIEWERS, **(status or {})}})
+        document["metadata"]["annotations"] = {ANNOTATION_REASON: reason}
+        self._store(
+            {**document, "status": {"outcome": "Pending", "message": "", "eligibleReviewers": REVIEWERS, **looked_at(), **(status or {})}}
+        )
         return f"delete-{name}"
 
     def register(self, name: str, *lines: str, last_signed: str = "") -> None:
         """A Reviewer with these passkeys."""
         until = render_time(SystemClock().now() + timedelta(days=30))
         keys = [{"name": f"phone-{number}", "publicKey": line, "notAfter": until} for number, line in enumerate(lines)]
-        spec, status = {"usernames": [name], "keys": keys}, {"lastSigned": last_signed}
+        spec, status = {"usernames": [f"{name}@example.com"], "keys": keys}, {"lastSigned": last_signed}
         self._tell(self.book.take_reviewer, {"metadata": {"name": name}, "spec": spec, "status": status})
 
+    def set_status(self, name: str, **fields: Any) -> None:
+        document = deepcopy(self.requests[name])
+        document["status"] |= fields
+        self._store(document)
+
     def _store(self, document: Json) -> None:
+        document["metadata"]["resourceVersion"] = str(int(document["metadata"].get("resourceVersion", 0)) + 1)
         self.requests[document["metadata"]["name"]] = document
         self._tell(self.book.take_request, document)
 
@@ -85,8 +96,8 @@ class Site:
 
     async def create(self, _path: str, approval: JsonObject) -> None:
         self.comments.append(approval["spec"]["comment"])
-        document = deepcopy(self.requests[approval["spec"]["changeRequest"]])
         outcome = {"Reject": "Rejected"}.get(approval["spec"]["decision"], "Approved")
         signed = {"reviewer": approval["spec"]["reviewer"], "at": render_time(SystemClock().now())}
-        document["status"] |= {"outcome": outcome, "approvals": [signed], "message": f"{outcome} by {signed['reviewer']}."}
-        self._store(document)
+        self.set_status(
+            approval["spec"]["changeRequest"], outcome=outcome, approvals=[signed], message=f"{outcome} by {signed['reviewer']}."
+        )

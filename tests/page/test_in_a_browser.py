@@ -7,7 +7,7 @@ from tests.browser.measuring import violations
 from tests.browser.people import HOST, PHONE
 
 URL = f"https://{HOST}"
-STATUS = "main > .said[role=status]"
+STATUS = "main .said[role=status]"
 FOCUSED = "document.activeElement"
 
 
@@ -44,7 +44,7 @@ def test_what_a_signature_did_is_in_sight_and_in_focus(site, dora):
     page.get_by_text("Approved by dora.").wait_for()
     page.wait_for_function(f"{FOCUSED}.textContent === 'Approved by dora.'")
     assert page.locator(STATUS).evaluate(IN_SIGHT)
-    assert "Pending" not in page.locator("dl").text_content()
+    assert "Pending" not in page.locator("main").text_content()
     assert violations(page) == []
 
 
@@ -89,12 +89,12 @@ def test_whoever_signs_for_several_still_reads_what_they_signed(site, dora):
         site.ask(name, requester=Requester(user, "kiro", ("kiro",), ("alice",)))
     page = dora.page
     page.goto(URL)
-    card = page.get_by_role("link", name="3 changes that belong together")
-    assert "Asked by kiro-1, run by alice, and 2 more" in card.text_content()
+    card = page.get_by_role("link", name="3 requests by kiro")
+    assert "Asked by: kiro-1, run by alice, and 2 more" in card.text_content()
     card.click()
     page.get_by_role("button", name="Approve").click()
-    page.get_by_text("Approved by dora.").wait_for()
-    assert "Delete namespace payments" in page.locator("dl").text_content()
+    page.locator(STATUS).get_by_text("Approved by dora.").wait_for()
+    assert "Delete namespace payments" in page.locator("ol").text_content()
     page.get_by_role("link", name="What else waits").click()
     page.get_by_role("heading", name="Nothing waits for you").wait_for()
 

@@ -36,7 +36,8 @@ class AddressBook:
 
     def of_reviewer(self, reviewer: Reviewer) -> frozenset[Address]:
         """All addresses for this person: their own, those of their teams, and everyone's."""
-        return self._under([reviewer.meta.name, *(_TEAM + team for team in reviewer.teams), EVERYONE])
+        usernames = (_NO_KEY.sub("_", each) for each in reviewer.usernames)
+        return self._under([reviewer.meta.name, *usernames, *(_TEAM + team for team in reviewer.teams), EVERYONE])
 
     def of_users(self, usernames: Iterable[str], reviewers: Iterable[Reviewer]) -> frozenset[Address]:
         """The own addresses of these users, whether they are Reviewers or not."""

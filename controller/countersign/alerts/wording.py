@@ -1,18 +1,22 @@
 """The texts of messages to people. Text from strangers never becomes a link, a mention or markup in any service."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import Final
 
 from countersign.alerts.address_book import Address
 from countersign.alerts.messages import News
-from countersign.kube.document import JsonObject, items, text
-from countersign.resources.guarded_kinds import KINDS, NAMESPACES
+from countersign.kube.document import JsonObject, text
+from countersign.resources.guarded_kinds import KINDS, NAMESPACES, SCALED, SERVICES
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
+from countersign.resources.schema import render_change_request
 from countersign.resources.types import Approval, ChangeRequest
+from countersign.reviewing.change_requests import deletes
+from countersign.reviewing.facts import Fact, about_the_fate, about_the_target, undoing
 
 _SHOWN: Final = 10  # the most pieces of news in one message
-_NAMED: Final = 5  # the most losses or changes of one request
+_NAMED: Final = 5  # the most changes of one request
 _LONGEST: Final = 500  # the longest reason (policies/records.py)
 # ASCII characters that are markup in any service, and ':' and '.' within a word, which make links and emojis.
 _ACTIVE: Final = re.compile(r"[#$&*<=>@\[\\\]^_`{|}~]|:(?=[^\s\d])|\.(?=[^\W\d])")
@@ -25,18 +29,24 @@ def harmless(words: str) -> str:
     return _ACTIVE.sub(lambda match: chr(ord(match[0]) + _WIDE), line[:_LONGEST])
 
 
-def news_of(request: ChangeRequest, status: JsonObject, reason: str, page: str = "") -> News:
+def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: datetime, page: str = "") -> News:
     """`reason`: the reason that the agent gave, or "". `page`: the host on which people sign with passkeys, or ""."""
     outcome = text(status, "outcome")
     what, link = harmless(_what(request)), _link(request, page)
+    document = {**render_change_request(request), "status": status}
+    fate = _sentences(about_the_fate(document, now))
+    if outcome == Outcome.EXECUTED and deletes(document):
+        undo = undoing(document, now)
+        return News(f"{_deleted(request)}: {what.partition(' ')[2]}", "\n".join([harmless(text(status, "message")), *fate, *undo, *link]))
     if outcome != Outcome.PENDING:
         return News(f"{outcome}: {what}", "\n".join([harmless(text(status, "message")), *link]))
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
+        *(_sentences(about_the_target(document, now)) if deletes(document) else [harmless(_change(request))]),
         harmless(f"{who}{sponsors} asked for it."),
-        harmless(_effect(request, status)),
+        *fate,
         f"To see it and sign, until {request.expires_at:%Y-%m-%d %H:%M} UTC:",
         *link,
         f"kubectl countersign approve {request.meta.name}",
@@ -113,19 +123,21 @@ def _what(request: ChangeRequest) -> str:
     return f"{request.operation.lower()} {kind.words if kind else target.resource} {name} on {request.cluster.name}"
 
 
-def _effect(request: ChangeRequest, status: JsonObject) -> str:
-    """What the change would do. Losses are listed by name if the operator has found them, otherwise by number."""
-    if request.operation != "DELETE":
-        # This comes first, since an agent could hide it behind other changes.
-        left = f"The namespace leaves {_listed(request.environments)}, which no longer protects it. " if _relabels(request) else ""
-        return f"{left}What changes: {_listed(request.change.lines)}"
-    named = [each for each in items(status, "losses") if isinstance(each, str)]
-    losses = request.losses
-    if losses.volumes is None and losses.load_balancers is None and not named:
-        return "What would be lost was not counted."
-    counted = ((losses.volumes, "volume"), (losses.load_balancers, "load balancer"))
-    by_number = [f"{number} {words}{'' if number == 1 else 's'}" for number, words in counted if number]
-    return f"Lost for good: {_listed(named or by_number) or 'no volume and no load balancer'}"
+def _sentences(facts: Iterable[Fact]) -> list[str]:
+    return [harmless(fact.sentence) for fact in facts if fact.lines]
+
+
+def _deleted(request: ChangeRequest) -> str:
+    """The signature for a deletion also covers scaling to zero, and giving up an address. The status does not say which was done."""
+    if request.target.kind in SCALED:
+        return "Deleted or stopped"
+    return "Deleted or without its address" if request.target.kind == SERVICES and request.losses.load_balancers else "Deleted"
+
+
+def _change(request: ChangeRequest) -> str:
+    """The loss of protection comes first, since an agent could hide it behind other changes."""
+    left = f"The namespace leaves {_listed(request.environments)}, which no longer protects it. " if _relabels(request) else ""
+    return f"{left}What changes: {_listed(request.change.lines)}"
 
 
 def _relabels(request: ChangeRequest) -> bool:

@@ -14,7 +14,7 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.reviewing.change_requests import name_of, reviewer_of
+from countersign.reviewing.change_requests import message_of, name_of, outcome_of, reviewer_of
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.program_name import program
@@ -115,7 +115,7 @@ def _on_the_page(cluster: Cluster, names: Sequence[str], me: str, host: str, ter
     asked: list[str] = []
 
     def choose(request: JsonObject) -> int:
-        if _outcome(request) == Outcome.PENDING:
+        if outcome_of(request) == Outcome.PENDING:
             check_own(me, request)
         asked.append(name_of(request))
         return 0
@@ -129,15 +129,11 @@ def _on_the_page(cluster: Cluster, names: Sequence[str], me: str, host: str, ter
     end = clock.monotonic() + _PATIENCE
     while True:
         requests = [cluster.read("get", CHANGE_REQUESTS, name) for name in asked]
-        outcomes = set(map(_outcome, requests))
+        outcomes = set(map(outcome_of, requests))
         if Outcome.PENDING not in outcomes or clock.monotonic() >= end:
             break
         time.sleep(_POLL)
-    terminal.say("\n".join(filter(None, (text(request, "status", "message") for request in requests))))
+    terminal.say("\n".join(filter(None, map(message_of, requests))))
     if Outcome.PENDING in outcomes:
         terminal.say("Nothing was changed. You can still confirm it there, and then send the refused request again.")
     return worst if outcomes <= {Outcome.APPROVED, Outcome.EXECUTED} else 1
-
-
-def _outcome(request: JsonObject) -> str:
-    return text(request, "status", "outcome") or Outcome.PENDING

@@ -3,16 +3,19 @@
 import time
 from collections.abc import Sequence
 from datetime import datetime
+from textwrap import shorten
 from typing import Final
 
 from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, approving, username_of
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items
+from countersign.resources.use import Use
 from countersign.reviewing.change_requests import (
+    asker_of,
     can_confirm,
     can_sign,
+    deletes,
     latest_rounds,
-    losses_of,
     name_of,
     reviewer_of,
     signed_of,
@@ -20,11 +23,15 @@ from countersign.reviewing.change_requests import (
     time_left,
     together,
 )
+from countersign.reviewing.facts import use_in_a_word
+from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
+from countersign.reviewing.gravity import gravest_first, rank, use_of
 from countersign.workstation.arguments import command_parser, flags_of, kubectl_of
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
-from countersign.workstation.terminal import Terminal, bold, red, write_document, yellow
+from countersign.workstation.terminal import Part, Terminal, bold, red, write_document, yellow
 
 _PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
+_WIDEST: Final = 36
 _SECONDS: Final = 2.0
 _REFUSALS: Final = 5
 """So many in a row end the watching. An API server that has just started refuses some requests that it soon allows."""
@@ -90,7 +97,7 @@ def show_pending(pending: Sequence[JsonObject], me: str, terminal: Terminal, now
     own = [request for request in pending if can_confirm(me, request)]
     mine: list[JsonObject] = []
     others: list[JsonObject] = []
-    for request in pending:
+    for request in gravest_first(pending, now):
         if request not in own:
             (mine if can_sign(me, request) and me not in signers_of(request) else others).append(request)
     if own:
@@ -99,7 +106,7 @@ def show_pending(pending: Sequence[JsonObject], me: str, terminal: Terminal, now
         terminal.say(f"\nIf you asked for this, read it and touch your key: {approving(own, 'confirm', flags)}")
     if mine:
         terminal.say(bold("\n" * bool(own) + f"Waiting for you, {me}:"))
-        pieces = together(mine)
+        pieces = sorted(together(mine), key=lambda piece: min(rank(request, now) for request in piece))
         for piece in pieces:
             _table(piece, terminal, now)
             terminal.say(f"\nRead these {len(piece)}, and sign once for all: {approving(piece, flags=flags)}\n")
@@ -115,14 +122,19 @@ def show_pending(pending: Sequence[JsonObject], me: str, terminal: Terminal, now
 
 
 def _table(requests: Sequence[JsonObject], terminal: Terminal, now: datetime) -> None:
-    rows = [
-        (
-            name_of(request),
-            red(losses_of(request)) if losses_of(request) else "-",
-            ", ".join(items(request, "spec", "requester", "agents")) or text(request, "spec", "requester", "username"),
-            signed_of(request),
-            time_left(request, now),
-        )
-        for request in requests
-    ]
-    terminal.table(("NAME", "LOST FOR GOOD", "ASKED BY", "SIGNED", "TIME LEFT"), rows)
+    titles = ("NAME", "IN USE", LOST.upper(), BACK.upper(), "ASKED BY", "SIGNED", "TIME LEFT")
+    terminal.table(titles, [_row(request, now) for request in gravest_first(requests, now)])
+
+
+def _row(request: JsonObject, now: datetime) -> Sequence[Part]:
+    fate = fate_of(request, now) or Fate()
+    use = use_in_a_word(request) if deletes(request) else "-"
+    return (
+        name_of(request),
+        use if use_of(request) is Use.UNUSED else red(use),
+        red(shorten("; ".join(fate.lost), _WIDEST, placeholder=" ...")) if fate.lost else "-",
+        fate.when or "-",
+        asker_of(request),
+        signed_of(request),
+        time_left(request, now),
+    )

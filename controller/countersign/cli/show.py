@@ -10,7 +10,7 @@ from countersign.cli.change_requests import CHANGE_REQUESTS, each_by_itself, fin
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, text
 from countersign.reviewing.change_requests import name_of
-from countersign.reviewing.facts import Fact, facts_of, facts_of_all, title_of
+from countersign.reviewing.facts import Fact, deciding, details, facts_of_all, lost_with_each, rows_of, title_of, title_of_all
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.terminal import Part, Terminal, bold, red
@@ -45,13 +45,18 @@ def show(cluster: Cluster, terminal: Terminal, names: Sequence[str], now: dateti
 def describe(request: JsonObject, terminal: Terminal, now: datetime, before: str = "") -> None:
     """`before`: the requester's other requests, in words."""
     terminal.say(bold(title_of(request)))
-    terminal.facts(map(_row, facts_of(request, now, before)))
+    terminal.facts(map(_row, [*deciding(request, now), *details(request, now, before)]))
 
 
-def describe_all(requests: Sequence[JsonObject], terminal: Terminal) -> None:
-    terminal.say(bold(f"{len(requests)} changes on {text(requests[0], 'spec', 'cluster', 'name')}, for one signature"))
-    terminal.facts(map(_row, facts_of_all(requests)))
+def describe_all(requests: Sequence[JsonObject], terminal: Terminal, now: datetime) -> None:
+    terminal.say(bold(title_of_all(requests)))
+    terminal.facts(
+        (f"{place}.", [f"{row.what}: {'; '.join(row.notes)}" if row.notes else row.what, *map(red, row.warnings)])
+        for place, row in enumerate(rows_of(requests, now), 1)
+    )
+    terminal.facts(map(_row, [lost_with_each(requests, now), *facts_of_all(requests, now)]))
 
 
 def _row(fact: Fact) -> tuple[str, Sequence[Part]]:
-    return fact.title, [red(line) if fact.grave else line for line in fact.lines]
+    lines = [f"{fact.when}: {line}" if fact.when else line for line in fact.lines]
+    return fact.title, [red(line) if fact.grave else line for line in lines]

@@ -12,21 +12,23 @@ from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.reviewing.approvals import approval_of, statement_of, under_another_name
+from countersign.reviewing.approvals import approval_of, statement_of, under_another_name, why_refused
 from countersign.reviewing.change_requests import (
     can_confirm,
     can_sign,
     fits_a_list,
     in_short,
-    losses_in_all,
+    message_of,
     missing_of,
     name_of,
     signers_of,
 )
+from countersign.reviewing.facts import rows_of
+from countersign.reviewing.gravity import names_to_type, needs_name, rank
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.program_name import program
 from countersign.workstation.ssh import OwnKeys, sign
-from countersign.workstation.terminal import NoTerminalError, Terminal, complain, green, yellow
+from countersign.workstation.terminal import NoTerminalError, Terminal, complain, green, red, yellow
 
 _POLL_SECONDS: Final = 0.2
 _AT_ONCE: Final = 8  # each takes a kubectl of its own
@@ -69,6 +71,7 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             return 0
 
         worst = each_by_itself(found, choose)
+        asked.sort(key=lambda each: rank(each.request, self.now))
         return max(worst, each_by_itself(_pieces(asked), self._sign))
 
     def _open(self, request: JsonObject) -> _Asked | int:
@@ -87,17 +90,18 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         self._check_person(request)  # 2
         return _Asked(request, statement_of(request))  # 3
 
-    def _sign(self, asked: Sequence[_Asked]) -> int:
+    def _sign(self, shown: Sequence[_Asked]) -> int:
         """1. The person has read it, and agrees.  2. They sign once.  3. Each request gets its Approval.  4. They count."""
-        requests = [each.request for each in asked]
-        names = [name_of(request) for request in requests]
-        if len(asked) == 1:
+        requests = [each.request for each in shown]
+        if len(shown) == 1:
             describe(requests[0], self.terminal, self.now)
         else:
-            describe_all(requests, self.terminal)
-        if self.verdict is ReviewerVerdict.APPROVE and not self._agrees(requests):  # 1
+            describe_all(requests, self.terminal, self.now)
+        names = [name_of(each) for each in (self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests)]  # 1
+        if not names:
             self.terminal.say("Nothing was signed.")
             return 1
+        asked = [each for each in shown if name_of(each.request) in names]
         comment = self.comment
         if self.verdict is ReviewerVerdict.REJECT and not comment:
             try:
@@ -116,9 +120,11 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
 
             lines = [line_of(name_of(request), statement.encode("ascii")) for request, statement in asked]
             signature = sign(render_list(lines), f"{verdict}-list@{GROUP}", key)  # 2
-        worst = self._send_all(names, comment, signature, lines)  # 3
-        self._tell(names, self._counted(names))  # 4
-        return worst
+        taken = self._send_all(names, comment, signature, lines)  # 3
+        if len(taken) < len(shown):
+            self.terminal.say(f"Signed {len(taken)} of {len(shown)}.")
+        self._tell(taken, self._counted(taken))  # 4
+        return int(len(taken) < len(shown))
 
     def _check_person(self, request: JsonObject) -> None:
         """Raises CountersignError early, before anybody types anything. The webhook checks all of it again."""
@@ -138,38 +144,50 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
                 + (f"\nOr let somebody else sign: {approving([request])}" if self.verdict is ReviewerVerdict.CONFIRM else "")
             )
 
-    def _agrees(self, requests: Sequence[JsonObject]) -> bool:
-        """Ask whether to sign. For a loss, the person must type something that they only know if they have read the request."""
-        if len(requests) > 1:
-            what, words = "the number of changes", {str(len(requests))}
-        else:
-            namespace, name = (text(requests[0], "spec", "target", key) for key in ("namespace", "name"))
-            what, words = "the name of the target", {name, f"{namespace}/{name}"}  # the title shows both
-        if losses_in_all(requests):
-            return self.terminal.ask(f"To sign for this loss, type {what}: ") in words
-        return self.terminal.ask(f"Sign {'it' if len(requests) == 1 else 'for all of them'}? [y/N] ").lower() in ("y", "yes", *words)
+    def _agreed(self, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
+        """Those that the person wants to sign. Among several, each grave one asks for its name as it would alone."""
+        if len(requests) == 1:
+            if needs_name(requests[0], self.now):
+                return requests if self._types_name(requests[0], "To sign") else ()
+            return requests if self.terminal.ask("Sign it? [y/N] ").lower() in ("y", "yes", *names_to_type(requests[0])) else ()
+        named, rest = [], []
+        for place, row in enumerate(rows_of(requests, self.now), 1):
+            if not needs_name(row.request, self.now):
+                rest.append(row.request)
+                continue
+            self.terminal.say()
+            self.terminal.facts([(f"{place}.", [row.what, *map(red, row.warnings)])])  # the list may have left the screen
+            if self._types_name(row.request, "Enter leaves it out. To sign"):
+                named.append(row.request)
+        if not rest:
+            return named
+        chosen = [*named, *rest]
+        which = "all of them" if len(chosen) == len(requests) else f"the {len(chosen)} that you did not leave out"
+        return chosen if self.terminal.ask(f"Sign for {which}? [y/N] ").lower() in ("y", "yes", str(len(chosen))) else ()
 
-    def _send_all(self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]) -> int:
-        """The worst exit status. Raises KubectlError if none was taken."""
-        failed: list[KubectlError] = []
+    def _types_name(self, request: JsonObject, beginning: str) -> bool:
+        typed = self.terminal.ask(f"{beginning}, type the name of the target: ")
+        if typed and typed not in names_to_type(request):
+            self.terminal.say(yellow("That is not the target's name. Is this the target that you mean?"))
+        return typed in names_to_type(request)
+
+    def _send_all(self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]) -> Sequence[str]:
+        """The requests whose Approval was taken. Raises CountersignError if none was."""
+        failed: dict[str, CountersignError] = {}
 
         def send(name: str) -> None:
             try:
                 self._send(name, comment, signature, lines)
             except KubectlError as error:
-                failed.append(error)
+                failed[name] = _for_people(error)
 
         for start in range(0, len(names), _AT_ONCE):
             at_once(*(partial(send, name) for name in names[start : start + _AT_ONCE]))
         if len(failed) == len(names):
-            if 'unknown field "spec.statements"' in failed[0].answer:
-                raise CountersignError(
-                    "This cluster has an older Countersign, which does not accept one signature for several requests. Sign each request alone."
-                )
-            raise failed[0]
-        for error in failed:
-            complain(error)
-        return min(len(failed), 1)
+            raise failed[names[0]]
+        for name, error in failed.items():
+            complain(CountersignError(f"{name}: {error}"))
+        return [name for name in names if name not in failed]
 
     def _send(self, request: str, comment: str, signature: str, lines: Sequence[str]) -> None:
         """Create the Approval under the usual name. If another Approval has this name, use a longer one."""
@@ -203,13 +221,23 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             self.terminal.say(green(text(request, "status", "message")))
         if waiting:
             others = in_short(missing_of(waiting[0]), between=" or ") or "nobody yet: register another reviewer"
-            self.terminal.say(
-                yellow("Signed."), f" {text(waiting[0], 'status', 'message')}\nWho else can sign: {others}. Send them this line:"
-            )
+            self.terminal.say(yellow("Signed."), f" {message_of(waiting[0])}\nWho else can sign: {others}. Send them this line:")
             self.terminal.say(f"  {approving(waiting)}")
         if len(counted) < len(names):
             rest = "it" if len(names) == 1 else f"{len(names) - len(counted)} of {len(names)}"
             self.terminal.say(yellow("Signed."), f" The operator has not counted {rest} yet. Look again with: {program()}")
+
+
+def _for_people(error: KubectlError) -> CountersignError:
+    """Why an Approval was not taken, without the API server's words. Where kubectl did not reach it, the error has a remedy already."""
+    if 'unknown field "spec.statements"' in error.answer:
+        return CountersignError(
+            "This cluster has an older Countersign, which does not accept one signature for several requests. Sign each request alone."
+        )
+    if error.not_permitted:
+        return CountersignError("Your login may not send signatures. Ask your platform team for the ClusterRole countersign-reviewer.")
+    is_admission = any(words in error.answer for words in ("failed calling webhook", "denied the request", "denied request"))
+    return CountersignError(why_refused(error.answer)) if is_admission else error
 
 
 def check_own(me: str, request: JsonObject) -> None:

@@ -18,6 +18,7 @@ _TITLES: Final[Mapping[str, str]] = {
     "GlassBroken": "People need no signatures now",
     "GlassWhole": "People need signatures again",
 }
+_OBJECTING: Final = f"""kubectl patch protectedenvironments.{GROUP} {DEFAULT_ENVIRONMENT} --type=merge -p '{{"spec":{{"glass":null}}}}'"""
 
 
 class GlassMeter(Protocol):
@@ -44,16 +45,17 @@ class GlassWatch:
         self._meter.glass(is_broken)
         is_ahead = glass is not None and now < glass.since
         if default is not None and glass is not None and is_ahead and glass != self._announced:
-            await self._tell(snapshot, default, "GlassAnnounced", f"{describe(glass)}. To object, remove spec.glass before then.")
+            await self._tell(snapshot, default, "GlassAnnounced", f"{describe(glass)}. To object, run before then:", _OBJECTING)
         if default is not None and glass is not None and is_broken and not self._is_broken:
             await self._tell(snapshot, default, "GlassBroken", f"{describe(glass)}.")
         if default is not None and self._is_broken and not is_broken:
             await self._tell(snapshot, default, "GlassWhole", "People need signatures again.")
         self._announced, self._is_broken = glass, is_broken
 
-    async def _tell(self, snapshot: Snapshot, default: ProtectedEnvironment, reason: str, sentence: str) -> None:
+    async def _tell(self, snapshot: Snapshot, default: ProtectedEnvironment, reason: str, words: str, *command: str) -> None:
+        sentence = " ".join([words, *command])
         record(self._records, self._clock, glass={"state": reason, "what": sentence})
-        self._everybody(News(f"{_TITLES[reason]} on {harmless(snapshot.cluster.name)}", harmless(sentence)))
+        self._everybody(News(f"{_TITLES[reason]} on {harmless(snapshot.cluster.name)}", "\n".join([harmless(words), *command])))
         about = Target(GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid)
         await self._notices.tell(Notice("ProtectedEnvironment", about, reason, sentence, warning=True))
 

@@ -1,20 +1,33 @@
-"""Finds out what a deletion would destroy: how many objects that people can rebuild, and the names and sizes of data that is lost for good.
+"""Finds out what a deletion would destroy: how many objects, the names and sizes of its data, and whether it is in use.
 
 Reviewers read this in the status of a change request, so they need no rights in the namespace.
 """
 
 import asyncio
+import logging
 import re
 from collections.abc import Callable, Mapping
-from typing import Final
+from datetime import datetime
+from functools import partial
+from typing import Final, TypeVar
 
 from countersign.cluster_state.views import LiveLook
+from countersign.decision.own_work import maker
+from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api
-from countersign.kube.document import JsonObject, items, mapping, text
-from countersign.kube.errors import UnableError
-from countersign.resources.guarded_kinds import NAMESPACES, SERVICES, fixed_losses
+from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.kube.errors import CountersignError, UnableError
+from countersign.kube.times import render_time
+from countersign.operator.usage import Surroundings, Usage, door_of, of_a_cron_job, of_a_route, runner_of
+from countersign.resources.guarded_kinds import NAMESPACES, NOTED, RUNNING, SERVICES, SETTINGS, fixed_losses
+from countersign.resources.names import ANNOTATION_CREATED_BY, PERSON
 from countersign.resources.quantity import bytes_in
-from countersign.resources.types import Losses, Target
+from countersign.resources.types import ChangeRequest, Losses, ProtectFrom, Target
+from countersign.resources.use import Use
+
+T = TypeVar("T")
+
+_log = logging.getLogger(__name__)
 
 _METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _COUNTED: Final[Mapping[str, str]] = {
@@ -29,6 +42,15 @@ _COUNTED: Final[Mapping[str, str]] = {
     "cronjobs": "/apis/batch/v1",
     "ingresses": "/apis/networking.k8s.io/v1",
 }
+_RUNNERS: Final = {
+    "pods": "pod",
+    "deployments": "Deployment",
+    "statefulsets": "StatefulSet",
+    "daemonsets": "DaemonSet",
+    "cronjobs": "CronJob",
+}
+_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")  # the API server checks neither a volume's claim nor the Secrets of a pod
+_MOST_SECRETS: Final = 8
 _MOST_NAMED: Final = 10  # claims, and the same number of load balancers
 _SECONDS: Final = 10.0
 
@@ -78,6 +100,64 @@ class ApiImpact:
             "claims", f"{path}/persistentvolumeclaims", lambda claim: _claim(claim) if _full_name(claim) in named else None
         )
 
+    async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
+        """The field `review` of the status. What cannot be read is left out, and reviewers read "not known"."""
+        target = request.target
+        holding = [snapshot.environments[name] for name in request.environments if name in snapshot.environments]
+        found: Json = {"at": render_time(now)}
+        if target.kind in SETTINGS:
+            return found
+        found["protectedFromPeople"] = any(each.protect_from is not ProtectFrom.AGENTS for each in holding)
+        try:
+            live = await self._live.target(target, timeout=_SECONDS) if request.operation == "DELETE" else None
+            if live is None or text(live, "metadata", "uid") != target.uid:
+                return found
+            found |= _made(target, live)
+            around = await self._surroundings(_place(target, live))
+            usage = await self._usage(target, live, around)
+        except CountersignError as error:
+            _log.warning("reading whether %s is in use failed: %s", target.name, error)
+            return found
+        if target.kind == NAMESPACES:
+            found["secrets"] = sorted({name for each in around.runners for name in each.secrets if _NAME.fullmatch(name)})[:_MOST_SECRETS]
+        return {**found, "use": usage.use.value, "inUse": usage.words}
+
+    async def _usage(self, target: Target, live: JsonObject, around: Surroundings) -> Usage:
+        match target.group, target.resource:
+            case "", "namespaces":
+                usage = around.namespace()
+            case "", "persistentvolumeclaims":
+                usage = around.claims([target.name])
+            case "", "persistentvolumes":
+                is_bound = text(live, "status", "phase") == "Bound"
+                usage = around.claims([text(live, "spec", "claimRef", "name")]) if is_bound else Usage(Use.UNUSED, "not bound to a claim")
+            case "", "services":
+                usage = around.service(door_of(live))
+            case "", "secrets":
+                usage = around.secret(target.name)
+            case "apps", "deployments" | "statefulsets" | "daemonsets":
+                usage = around.workload(_RUNNERS[target.resource], target.name)
+            case "batch", "cronjobs":
+                usage = of_a_cron_job(live)
+            case _ if target.kind in RUNNING:
+                usage = of_a_route(live)
+            case _:  # of other projects' kinds we only see the claims
+                going = (await self._live.losses(target, timeout=_SECONDS)).claims if target.namespace else ()
+                usage = mounted if (mounted := around.claims(going)).use is Use.MOUNTED else Usage(Use.UNKNOWN)
+        return usage
+
+    async def _surroundings(self, namespace: str) -> Surroundings:
+        """Only the few fields that count stay in memory."""
+
+        async def read(plural: str, short: Callable[[JsonObject], T]) -> list[T]:
+            path = f"{_COUNTED[plural]}/namespaces/{namespace}/{plural}"
+            return [short(each) async for part in self._api.parts(path) for each in part.objects]
+
+        if not _NAME.fullmatch(namespace):
+            return Surroundings((), (), ())
+        runners = [each for plural, kind in _RUNNERS.items() for each in await read(plural, partial(runner_of, kind))]
+        return Surroundings(runners, await read("services", door_of), await read("ingresses", door_of))
+
     async def _count(self, path: str) -> int:
         page = await self._api.get(path, query={"limit": "1"}, accept=_METADATA)
         remaining = mapping(page, "metadata").get("remainingItemCount")
@@ -104,6 +184,19 @@ class ApiImpact:
         except UnableError:
             return words
         return f"{words}{_kept(found or {})}"
+
+
+def _place(target: Target, live: JsonObject) -> str:
+    """The namespace whose pods could use the target; "" if there is none."""
+    return target.name if target.kind == NAMESPACES else target.namespace or text(live, "spec", "claimRef", "namespace")
+
+
+def _made(target: Target, live: JsonObject) -> Json:
+    """The note about the creator counts only where the API server checks it (policies/makers.py)."""
+    labels, notes = strings(live, "metadata", "labels"), strings(live, "metadata", "annotations")
+    by = notes.get(ANNOTATION_CREATED_BY, "") if target.kind == NAMESPACES else maker(labels, notes) if target.kind in NOTED else ""
+    made = {"madeAt": text(live, "metadata", "creationTimestamp"), "madeBy": by.removeprefix(PERSON)}
+    return {field: value for field, value in made.items() if value}
 
 
 def _claim(claim: JsonObject) -> _Loss:

@@ -41,10 +41,11 @@ class SignaturesTold:
             approval = next((each for each in snapshot.approvals.get(request, ()) if each.meta.name == name), None)
             if approval is None or request not in snapshot.requests or now - (approval.meta.created or now) > _NEWS_FOR:
                 continue
-            if addresses := self._book().of_users([approval.reviewer], ()):
+            reviewer = snapshot.reviewers.get(approval.reviewer)
+            if addresses := self._book().of_users([approval.reviewer, *(reviewer.usernames if reviewer else ())], ()):
                 page = snapshot.page.host if snapshot.page else ""
                 self._outbox.put(f"approval {name}", signed_in_your_name(approval, snapshot.requests[request], page), addresses, now)
-            if (reviewer := snapshot.reviewers.get(approval.reviewer)) is not None:
+            if reviewer is not None:
                 fields = {"lastSigned": render_time(approval.meta.created or now)}
                 try:
                     await self._statuses.report(Report("reviewers", reviewer.meta, (), fields))

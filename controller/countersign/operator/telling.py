@@ -19,7 +19,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.kube.times import parse_time
-from countersign.resources.names import ANNOTATION_REASON
+from countersign.resources.names import ANNOTATION_REASON, GROUP
 from countersign.resources.outcomes import Outcome
 from countersign.resources.types import ChangeRequest, Reviewer
 
@@ -80,7 +80,7 @@ class PeopleTold:
         """Send one message for each stage: to the people who can sign, and after the decision also to the requester and the sponsors."""
         name = request.meta.name
         status = self._statuses.current("changerequests", name, request.meta.uid)
-        stage, before, telling = _stage(status), _told(status), self._tellings.get(name)
+        stage, before, telling = _stage(request, status), _told(status), self._tellings.get(name)
         if not stage or stage == before:
             return
         if not before and telling is None and not _is_news(status, now):
@@ -91,7 +91,7 @@ class PeopleTold:
         if confirmer and waits and now - (request.meta.created or now) < _ALONE_FOR:
             self._changed.add(name)  # look again in the next round
             return
-        news = unconfirmed(request, page) if confirmer and waits else news_of(request, status, self._reasons.get(name, ""), page)
+        news = unconfirmed(request, page) if confirmer and waits else news_of(request, status, self._reasons.get(name, ""), now, page)
         if telling is not None and telling.stage == stage:
             telling.delivery.news = news  # send the newest text, since the agent may have added its reason
             return
@@ -120,10 +120,14 @@ def _is_news(status: JsonObject, now: datetime) -> bool:
     return outcome == Outcome.PENDING or (outcome != Outcome.EXPIRED and now - parse_time(since) <= _NEWS_FOR)
 
 
-def _stage(status: JsonObject) -> str:
-    """The outcome to tell people; "" if the operator has not processed the request yet. `Executed` counts as `Approved`, so nobody gets a second message."""
+def _stage(request: ChangeRequest, status: JsonObject) -> str:
+    """The outcome to tell people; "" if the operator has not processed the request yet.
+
+    Only a deletion has a message of its own when it is made, which says how to undo it. One without `review` may have ended days ago, before an upgrade.
+    """
     outcome = text(status, "outcome") if "eligibleReviewers" in status else ""
-    return Outcome.APPROVED if outcome == Outcome.EXECUTED else outcome
+    has_own_message = request.operation == "DELETE" and request.target.group != GROUP and "review" in status
+    return Outcome.APPROVED if outcome == Outcome.EXECUTED and not has_own_message else outcome
 
 
 def _told(status: JsonObject) -> str:

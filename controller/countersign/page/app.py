@@ -1,5 +1,6 @@
 """The page on which reviewers read change requests, and sign them with a passkey (docs/page.md). It decides nothing."""
 
+import logging
 from base64 import b64encode
 from collections.abc import Callable
 from http import HTTPStatus
@@ -26,9 +27,13 @@ from countersign.reviewing.change_requests import name_of
 from countersign.reviewing.printable import printable
 from countersign.signatures.passkey import Answer
 
+_log = logging.getLogger(__name__)
+
 _COOKIE: Final = "__Host-countersign"
 _TYPES: Final = {"page.css": "text/css", "page.js": "text/javascript", "icon.svg": "image/svg+xml"}
 _YEAR: Final = 365 * 24 * 3600
+
+_Search = Annotated[str, Query(max_length=253)]
 
 
 class Touch(BaseModel):
@@ -51,6 +56,7 @@ class Signed(Touch):
     names: Annotated[list[str], Field(min_length=1, max_length=MOST_AT_ONCE)]
     verdict: ReviewerVerdict
     comment: Annotated[str, Field(max_length=1000)] = ""
+    as_list: bool = False
 
 
 def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, ready: Callable[[], str]) -> FastAPI:
@@ -74,9 +80,9 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
         return views.show("sign-in.html", HTTPStatus.UNAUTHORIZED, at=at, challenge=asked)
 
     @app.get("/")
-    async def waiting(request: Request) -> Response:
+    async def waiting(request: Request, search: _Search = "") -> Response:
         me = reader(request)
-        return closed(request) if me is None else views.waiting(me)
+        return closed(request) if me is None else views.waiting(me, search)
 
     @app.get("/requests/{name}")
     async def one(request: Request, name: str) -> Response:
@@ -84,12 +90,23 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
         return closed(request) if me is None else views.requests(me, await desk.read([name]))
 
     @app.get("/together/{name}")
-    async def several(request: Request, name: str) -> Response:
+    async def several(request: Request, name: str, search: _Search = "") -> Response:
         me = reader(request)
         if me is None:
             return closed(request)
-        names = next((list(map(name_of, group)) for group in views.groups(me) if name in map(name_of, group)), [name])
+        names = next((list(map(name_of, group)) for group in views.groups(me, search) if name in map(name_of, group)), [name])
         return views.requests(me, await desk.read(names))
+
+    @app.get("/states")
+    async def states(request: Request, name: Annotated[list[str], Query(max_length=MOST_AT_ONCE)]) -> Response:
+        """An open page asks each second, so this answers from memory."""
+        me = reader(request)
+        return JSONResponse({}, HTTPStatus.UNAUTHORIZED) if me is None else JSONResponse(views.states(me, name))
+
+    @app.get("/registered")
+    async def registered(fingerprint: _Search) -> Response:
+        """For the browser that has made a passkey, and cannot sign in yet. It does not say whose the passkey is."""
+        return JSONResponse(any(passkey.key.fingerprint == fingerprint for passkey in book.passkeys(clock.now())))
 
     @app.get("/happened")
     async def happened(request: Request, wanted: Annotated[Wanted, Query()]) -> Response:
@@ -133,7 +150,9 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
             return _told(
                 "You are no longer signed in. To keep your comment, sign in on another tab, then try again here.", HTTPStatus.UNAUTHORIZED
             )
-        return _told(await desk.sign(me, signed.names, signed.verdict, signed.comment, signed.answer), HTTPStatus.OK)
+        return _told(
+            await desk.sign(me, signed.names, signed.verdict, signed.comment, signed.answer, as_list=signed.as_list), HTTPStatus.OK
+        )
 
     @app.get("/livez")
     async def livez() -> Response:
@@ -150,10 +169,23 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
             return PlainTextResponse("There is no such file.", HTTPStatus.NOT_FOUND)
         return Response(static_file(name), media_type=_TYPES[name], headers={"cache-control": f"public, max-age={_YEAR}, immutable"})
 
+    _explain_errors(app, views)
+    return app
+
+
+def _explain_errors(app: FastAPI, views: Views) -> None:
+    """People read a sentence with a remedy. The API server's words go to the log."""
+
     @app.exception_handler(CountersignError)
     async def failed(request: Request, error: CountersignError) -> Response:
-        status = HTTPStatus.BAD_GATEWAY if isinstance(error, ApiError) else HTTPStatus.CONFLICT
-        return _told(str(error), status) if request.method == "POST" else views.show("fault.html", status, fault=str(error))
+        status, said = HTTPStatus.CONFLICT, str(error)
+        if isinstance(error, ApiError):
+            _log.warning("reading a change request failed: %s", error)
+            status, said = (
+                HTTPStatus.BAD_GATEWAY,
+                "Countersign cannot read the cluster now. Try again. If this persists, tell your platform team.",
+            )
+        return _told(said, status) if request.method == "POST" else views.show("fault.html", status, fault=said)
 
     @app.exception_handler(HTTPException)
     async def unknown(request: Request, error: HTTPException) -> Response:
@@ -170,8 +202,6 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
                 "fault.html", HTTPStatus.BAD_REQUEST, fault=f"Nothing can be found by this: {fields}. Go back, and correct it."
             )
         return _told(f"The browser sent something that this page does not understand ({fields}). Load it again.", HTTPStatus.BAD_REQUEST)
-
-    return app
 
 
 def _told(sentence: str, status: int) -> Response:

@@ -1,6 +1,6 @@
 """What the page knows from its watches: each change request in a few words, those that wait in more, and who may sign in."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeVar
@@ -9,7 +9,7 @@ from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP
 from countersign.resources.outcomes import Outcome
-from countersign.reviewing.change_requests import latest_rounds, name_of, target_of
+from countersign.reviewing.change_requests import asker_of, latest_rounds, message_of, name_of, outcome_of, target_of
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
 
 T = TypeVar("T")
@@ -18,7 +18,7 @@ _SHOWN_LINES: Final = 2  # of a change: a list shows a request only if it has on
 
 
 class Entry(NamedTuple):
-    """One change request. `asked_by`: the agents, or the username. `signed`: for each signature that counts, who and when."""
+    """One change request. `asked_by`: the agents, or the username. `signed`: for each signature that counts, who and when. `kept`: the status's sentence."""
 
     name: str
     created: str
@@ -31,6 +31,8 @@ class Entry(NamedTuple):
     username: str
     sponsors: tuple[str, ...]
     signed: tuple[tuple[str, str], ...]
+    version: str
+    kept: str
 
 
 class Passkey(NamedTuple):
@@ -55,11 +57,12 @@ class Filter(NamedTuple):
     namespace: str = ""
     day: str = ""
 
-    def matches(self, entry: Entry) -> bool:
+    def matches(self, entry: Entry, aliases: Collection[str] = ()) -> bool:
+        """`aliases`: the other names of the person, in small letters."""
         people = (entry.username, *entry.sponsors, *(who for who, _ in entry.signed))
         return (
             self.agent.lower() in entry.asked_by.lower()
-            and (not self.person or any(self.person.lower() in each.lower() for each in people))
+            and (not self.person or any(self.person.lower() in each.lower() or each.lower() in aliases for each in people))
             and (not self.namespace or self.namespace == entry.namespace)
             and entry.created.startswith(self.day)
         )
@@ -73,6 +76,7 @@ class Book:
         self._entries: dict[str, Entry] = {}
         self._waiting: dict[str, JsonObject] = {}
         self._passkeys: dict[str, tuple[Passkey, ...]] = {}
+        self._names: dict[str, frozenset[str]] = {}
         self._latest: Sequence[JsonObject] | None = None
 
     def take_request(self, event: str, document: JsonObject) -> None:
@@ -89,8 +93,10 @@ class Book:
     def take_reviewer(self, event: str, document: JsonObject) -> None:
         name = name_of(document)
         self._passkeys.pop(name, None)
+        self._names.pop(name, None)
         if event != "DELETED":
             self._passkeys[name] = tuple(self._of(name, document))
+            self._names[name] = frozenset(map(str.lower, (name, *items(document, "spec", "usernames"))))
 
     def _of(self, reviewer: str, document: JsonObject) -> Iterator[Passkey]:
         for field in ("keys", "confirmingKeys"):
@@ -130,7 +136,8 @@ class Book:
     def ended(self, wanted: Filter) -> Iterator[Entry]:
         """Those on which people have decided, or that expired. The newest come first."""
         newest = sorted(self._entries.values(), key=lambda entry: entry.created, reverse=True)
-        return (entry for entry in newest if entry.outcome != Outcome.PENDING and wanted.matches(entry))
+        aliases = next((names for names in self._names.values() if wanted.person.lower() in names), frozenset[str]())
+        return (entry for entry in newest if entry.outcome != Outcome.PENDING and wanted.matches(entry, aliases))
 
     def asked_before(self, username: str, but: str) -> Iterator[Entry]:
         return (entry for entry in self._entries.values() if entry.username == username and entry.name != but)
@@ -142,15 +149,17 @@ def _entry(document: JsonObject) -> Entry:
     return Entry(
         name=name_of(document),
         created=text(document, "metadata", "creationTimestamp"),
-        outcome=_one(text(document, "status", "outcome") or Outcome.PENDING),
-        message=text(document, "status", "message"),
+        outcome=_one(outcome_of(document)),
+        message=message_of(document),
         operation=_one(text(spec, "operation")),
         what=target_of(document),
         namespace=_one(_namespace(mapping(spec, "target"))),
-        asked_by=_one(", ".join(items(requester, "agents")) or username),
+        asked_by=_one(asker_of(document)),
         username=username,
         sponsors=_one(tuple(items(requester, "sponsors"))),
         signed=tuple((_one(text(each, "reviewer")), text(each, "at")) for each in items(document, "status", "approvals")),
+        version=text(document, "metadata", "resourceVersion"),
+        kept=_one(text(document, "status", "kept")),
     )
 
 

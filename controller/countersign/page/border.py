@@ -1,5 +1,6 @@
 """What every request to the page must pass, and what every answer says to browsers. The page shows what people sign, so it is worth attacking."""
 
+import re
 from http import HTTPStatus
 from typing import Final
 
@@ -29,6 +30,10 @@ _HEADERS: Final = {
 }
 _FOR_BROWSERS: Final = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
 _OF_THE_KUBELET: Final = ("/livez", "/readyz")
+_AS_IT_IS: Final = b"no-store, no-transform"
+"""Without the second word, Cloudflare hides the mail addresses of those who ask."""
+_AN_ADDRESS: Final = re.compile(r"([0-9.]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?|")
+"""The header Host of a load balancer's health check: a pod's address, or nothing."""
 _LOCAL: Final = ("localhost", "127.0.0.1", "[::1]")
 
 
@@ -44,11 +49,17 @@ class Border:
         connection.heard()
         scope["state"]["local"] = scope["server"][1] == self._local
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+        if (
+            (scope["method"], scope["path"]) == ("GET", "/")
+            and not scope["state"]["local"]
+            and _AN_ADDRESS.fullmatch(headers.get("host", ""))
+        ):
+            scope["path"] = "/readyz"
 
         async def dressed(message: Message) -> None:
             if message["type"] == "http.response.start":
                 own = {name for name, _ in message["headers"]}
-                more = [(b"cache-control", b"no-store")] if b"cache-control" not in own else []
+                more = [(b"cache-control", _AS_IT_IS)] if b"cache-control" not in own else []
                 closing = [(b"connection", b"close")] if connection.web.leaving else []
                 message["headers"] = [*message["headers"], *_FOR_BROWSERS, *more, *closing]
             await send(message)
@@ -69,7 +80,10 @@ class Border:
                 return HTTPStatus.MISDIRECTED_REQUEST, "Open this page as localhost."
             return None if scope["method"] in ("GET", "HEAD") else (HTTPStatus.FORBIDDEN, f"Nobody signs here: open https://{self._host}")
         if host.removesuffix(":443") != self._host:
-            return HTTPStatus.MISDIRECTED_REQUEST, f"This page is at https://{self._host}"
+            return HTTPStatus.MISDIRECTED_REQUEST, (
+                f"This page is at https://{self._host}, at port 443: passkeys count at no other. "
+                "If you opened that address, tell your platform team: their proxy must pass the header Host on unchanged."
+            )
         if scope["method"] not in ("GET", "HEAD"):
             if headers.get("origin") != f"https://{self._host}":
                 return HTTPStatus.FORBIDDEN, "Another site sent this."

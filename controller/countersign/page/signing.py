@@ -1,6 +1,7 @@
 """Turns one touch of a passkey into Approvals. The webhook checks each of them, and the operator counts them."""
 
 import asyncio
+import logging
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
@@ -14,7 +15,7 @@ from countersign.page.book import Book
 from countersign.page.session import signature_of
 from countersign.resources.names import GROUP, VERSION
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.reviewing.approvals import approval_of, statement_of, under_another_name
+from countersign.reviewing.approvals import approval_of, statement_of, under_another_name, why_refused
 from countersign.reviewing.change_requests import name_of
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_signature import wrap
@@ -22,12 +23,13 @@ from countersign.signatures.statement_list import line_of, render_list
 
 T = TypeVar("T")
 
+_log = logging.getLogger(__name__)
+
 _ROOT: Final = f"/apis/{GROUP}/{VERSION}"
 _COUNTING: Final = 5.0
 """The most seconds to wait until the operator has counted a signature."""
 _POLL: Final = 0.1
 _AT_ONCE: Final = 8
-_OF_THE_API_SERVER: Final = re.compile(r'^admission webhook "[^"]*" denied the request: ')
 _NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
@@ -40,10 +42,10 @@ def to_sign(requests: Sequence[JsonObject]) -> str:
     return _text(requests)[0]
 
 
-def _text(requests: Sequence[JsonObject]) -> tuple[str, Sequence[str]]:
+def _text(requests: Sequence[JsonObject], *, as_list: bool = False) -> tuple[str, Sequence[str]]:
     """The text, and the lines that each Approval must carry if there are several requests."""
     statements = [statement_of(request) for request in requests]
-    if len(requests) == 1:
+    if len(requests) == 1 and not as_list:
         return statements[0], ()
     lines = [line_of(name_of(request), statement.encode("ascii")) for request, statement in zip(requests, statements, strict=True)]
     return render_list(lines), lines
@@ -67,23 +69,32 @@ class Desk:
         except NotFoundError:
             raise SigningError("This change request is gone: ended requests are kept for some days only.") from None
 
-    async def sign(self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict, comment: str, answer: Answer) -> str:
-        """Sign for all of them. Returns what happens next, in a sentence. Raises SigningError and ApiError."""
-        text, lines = _text(await self.read(names))
+    async def sign(
+        self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict, comment: str, answer: Answer, *, as_list: bool = False
+    ) -> str:
+        """Sign for all of them. Returns what happens next, in a sentence. Raises SigningError and ApiError.
+
+        `as_list`: the passkey has signed a list, even if the person has left out all requests but one.
+        """
+        text, lines = _text(await self.read(names), as_list=as_list)
         confirms = verdict is ReviewerVerdict.CONFIRM
         passkeys = [passkey for passkey in self._book.passkeys(self._clock.now(), reviewer) if passkey.confirms == confirms]
-        signature = signature_of(passkeys, text.encode("ascii"), signature_namespace(verdict, together=len(names) > 1), answer)
+        signature = signature_of(passkeys, text.encode("ascii"), signature_namespace(verdict, together=bool(lines)), answer)
         if not signature:
             raise SigningError(
                 "This signature does not fit what you read: a request has changed, or the passkey is not one of yours. "
                 "Load the page again, read it, and sign once more."
             )
         creations = [partial(self._create, name, reviewer, verdict, comment, signature, lines) for name in names]
-        faults = [fault for fault in await _at_once(creations) if fault]
-        if len(faults) == len(names):
-            raise SigningError(faults[0])
-        said = await self._what_next(reviewer, names, verdict)
-        return " ".join([said, *faults])
+        faults = {name: fault for name, fault in zip(names, await _at_once(creations), strict=True) if fault}
+        taken = [name for name in names if name not in faults]
+        if not taken:
+            raise SigningError(faults[names[0]])
+        said = await self._what_next(reviewer, taken, verdict)
+        if not faults:
+            return said
+        name, fault = next(iter(faults.items()))
+        return f"Signed {len(taken)} of {len(names)}. {said} Not signed: {name}{', and others' * (len(faults) > 1)}. {fault}"
 
     async def _create(self, name: str, reviewer: str, verdict: ReviewerVerdict, comment: str, signature: str, lines: Sequence[str]) -> str:
         """Why the Approval was refused; "" if it was taken."""
@@ -94,17 +105,21 @@ class Desk:
             except ConflictError:
                 await self._api.create(f"{_ROOT}/approvals", under_another_name(approval))
         except ApiError as error:
-            return _OF_THE_API_SERVER.sub("", str(error))
+            _log.warning("the Approval of %s for %s was not taken: %s", reviewer, name, error)
+            return (
+                why_refused(str(error))
+                if error.status
+                else "The cluster did not answer. If your signature does not show here soon, sign again."
+            )
         return ""
 
     async def _what_next(self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict) -> str:
         end = self._clock.monotonic() + _COUNTING
         while not all(self._is_counted(name, reviewer, verdict) for name in names) and self._clock.monotonic() < end:  # noqa: ASYNC110  # a moment, mostly
             await asyncio.sleep(_POLL)
-        messages = dict.fromkeys(
-            entry.message for name in names if (entry := self._book.entry(name)) and self._is_counted(name, reviewer, verdict)
-        )
-        return " ".join(messages) or "Signed. The operator has not counted it yet: look again in a moment."
+        counted = [entry for name in names if (entry := self._book.entry(name)) and self._is_counted(name, reviewer, verdict)]
+        messages = {entry.outcome: entry.message for entry in counted}  # of those with one outcome they differ in seconds
+        return " ".join(messages.values()) or "Signed. The operator has not counted it yet: look again in a moment."
 
     def _is_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:
         """An approved request can still be rejected. After its end nothing is counted."""

@@ -4,10 +4,12 @@ import hashlib
 from base64 import b64encode
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from functools import cache
+from datetime import datetime
+from functools import cache, partial
 from importlib.resources import files
 from itertools import islice
 from typing import Annotated, Any, Final
+from urllib.parse import urlencode
 
 from fastapi.responses import HTMLResponse, Response
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -15,30 +17,46 @@ from markupsafe import Markup
 from pydantic import BaseModel, Field
 
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, text
 from countersign.page.book import Book, Filter
 from countersign.page.signing import challenge, to_sign
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
 from countersign.reviewing.change_requests import (
+    asker_of,
     can_confirm,
     can_sign,
     ends,
     in_short,
-    losses_in_all,
-    losses_of,
+    message_of,
     missing_of,
     name_of,
+    outcome_of,
     signed_of,
     signers_of,
     target_of,
     time_left,
     together,
 )
-from countersign.reviewing.facts import Fact, asked_by, facts_of, facts_of_all, title_of
+from countersign.reviewing.facts import (
+    Fact,
+    about_the_fate,
+    about_the_target,
+    asked_by,
+    deciding,
+    details,
+    facts_of_all,
+    lost_with_each,
+    reason_of,
+    rows_of,
+    title_of,
+    title_of_all,
+)
+from countersign.reviewing.fate import Fate, back_until, fate_of
+from countersign.reviewing.gravity import gravest_first, names_to_type, needs_name, rank
 from countersign.reviewing.printable import printable
 
 _MOST_SHOWN: Final = 100
-_ABOUT_THE_CHANGE: Final = ("Change", "Left out", "Can be rebuilt", "Lost for good")
+_ON_A_CARD: Final = 5
 
 
 class Wanted(BaseModel):
@@ -66,13 +84,13 @@ class Views:
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.globals.update(static=_address, host=host, me="")
+        self._templates.globals.update(static=_address, host=host, me="", names_to_type=names_to_type, name_of=name_of)
         self._templates.filters.update(moment=lambda time: time.replace("T", " ").replace("Z", " UTC"))
 
     def show(self, template: str, status: int = 200, **parts: Any) -> Response:
         return HTMLResponse(self._templates.get_template(template).render(**parts), status)
 
-    def groups(self, me: str) -> Sequence[Sequence[JsonObject]]:
+    def groups(self, me: str, search: str = "") -> Sequence[Sequence[JsonObject]]:
         """What waits for this person: each group can be read and signed at once. The gravest come first."""
         waiting = self._book.waiting()
         if waiting is not self._waiting:
@@ -82,96 +100,139 @@ class Views:
             others = [request for request in waiting if can_sign(me, request) and me not in signers_of(request)]
             own = [request for request in waiting if can_confirm(me, request)]
             self._groups[me] = [*self._grouped(own), *self._grouped(others)]
-        return self._groups[me]
+        if not search:
+            return self._groups[me]
+        return self._gravest_first(filter(None, (_found(group, search) for group in self._groups[me])))
 
-    @staticmethod
-    def _grouped(mine: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
+    def _grouped(self, mine: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
         grouped = together(mine)
         told = {name_of(request) for group in grouped for request in group}
-        groups = [*grouped, *([request] for request in mine if name_of(request) not in told)]
-        return sorted(groups, key=lambda group: (-sum(map(_gravity, group)), ends(group[0])))
+        return self._gravest_first([*grouped, *([request] for request in mine if name_of(request) not in told)])
 
-    def waiting(self, me: str) -> Response:
-        now, groups = self._clock.now(), self.groups(me)
+    def _gravest_first(self, groups: Iterable[Sequence[JsonObject]]) -> Sequence[Sequence[JsonObject]]:
+        now = self._clock.now()
+        return sorted((gravest_first(group, now) for group in groups), key=lambda group: (rank(group[0], now), ends(group[0])))
+
+    def waiting(self, me: str, search: str = "") -> Response:
+        now, groups = self._clock.now(), self.groups(me, search)
         mine = {name_of(request) for group in groups for request in group}
-        others = sorted((request for request in self._book.waiting() if name_of(request) not in mine), key=ends)
-        rows = [
-            {
-                "address": f"/{'together' if len(group) > 1 else 'requests'}/{name_of(group[0])}",
-                "title": title_of(group[0]) if len(group) == 1 else f"{len(group)} changes that belong together",
-                "targets": [target_of(request) for request in group[:5]] if len(group) > 1 else [],
-                "lost": losses_in_all(group),
-                "asked_by": _first(list(dict.fromkeys(map(asked_by, group)))),
-                "left": time_left(group[0], now),
-            }
-            for group in groups[:_MOST_SHOWN]
-        ]
+        others = sorted((request for request in _found(self._book.waiting(), search) if name_of(request) not in mine), key=ends)
+        rows = [_card(group, search, now) for group in groups[:_MOST_SHOWN]]
         table = [
             {
                 "name": name_of(request),
                 "what": target_of(request),
-                "lost": losses_of(request),
+                "fate": fate_of(request, now) or Fate(),
                 "signed": signed_of(request),
                 "able": in_short(missing_of(request), 5),
                 "left": time_left(request, now),
             }
             for request in others[:_MOST_SHOWN]
         ]
-        return self.show("waiting.html", me=me, rows=rows, more=len(groups) - len(rows), others=table, more_others=len(others) - len(table))
+        return self.show(
+            "waiting.html",
+            me=me,
+            search=search,
+            rows=rows,
+            more=len(groups) - len(rows),
+            others=table,
+            more_others=len(others) - len(table),
+        )
 
     def requests(self, me: str, found: Sequence[JsonObject]) -> Response:
         """One request, or several that one signature covers. Raises CountersignError if a statement is forged."""
         now, first = self._clock.now(), found[0]
-        outcomes = {text(request, "status", "outcome") or Outcome.PENDING.value for request in found}
+        outcomes = set(map(outcome_of, found))
         signed = all(me in signers_of(request) for request in found)
         able = bool(me) and all(can_sign(me, request) for request in found)
         own = all(can_confirm(me, request) for request in found)
         signs = able and any(not passkey.confirms for passkey in self._book.passkeys(now, me))
         verdicts = {
-            ReviewerVerdict.REJECT: signs and outcomes <= {Outcome.PENDING, Outcome.APPROVED},
-            ReviewerVerdict.APPROVE: signs and outcomes <= {Outcome.PENDING} and not signed,
-            ReviewerVerdict.CONFIRM: own and outcomes <= {Outcome.PENDING},
+            ReviewerVerdict.REJECT: signs and bool(outcomes & {Outcome.PENDING, Outcome.APPROVED}),
+            ReviewerVerdict.APPROVE: signs and Outcome.PENDING in outcomes and not signed,
+            ReviewerVerdict.CONFIRM: own and Outcome.PENDING in outcomes,
         }
         username = text(first, "spec", "requester", "username")
         before = Counter(entry.outcome for entry in self._book.asked_before(username, name_of(first)))
         told = ", ".join(f"{count} {outcome}" for outcome, count in before.items()) or "nothing"
+        parts: dict[str, Any]
+        if len(found) == 1:
+            parts = {"title": title_of(first), "request": first, "facts": deciding(first, now), "details": details(first, now, told)}
+        else:
+            parts = {"title": title_of_all(found), "rows": rows_of(found, now), "facts": facts_of_all(found, now)}
+            parts["lost"] = lost_with_each(found, now)
         return self.show(
-            "requests.html",
+            "request.html" if len(found) == 1 else "together.html",
+            **parts,
             me=me,
-            title=title_of(first) if len(found) == 1 else f"{len(found)} changes, for one signature",
-            facts=_gravest_first(facts_of(first, now, told) if len(found) == 1 else facts_of_all(found)),
+            needs_name=partial(needs_name, now=now),
+            version=text(first, "metadata", "resourceVersion"),
             names=list(map(name_of, found)),
             text=to_sign(found),
             challenges={verdict.value: b64encode(challenge(found, verdict)).decode("ascii") for verdict, may in verdicts.items() if may},
-            message="" if outcomes == {Outcome.PENDING} and not signed else text(first, "status", "message"),
+            message="" if outcomes == {Outcome.PENDING} and not signed else message_of(first),
             able=able,
             can=in_short(items(first, "status", "eligibleReviewers")),
             waits=outcomes == {Outcome.PENDING},
         )
 
+    def states(self, me: str, names: Sequence[str]) -> JsonObject:
+        """For each request that still exists: its version, its message, and whether this person can still sign it, and reject it."""
+        return {
+            entry.name: {
+                "version": entry.version,
+                "message": printable(entry.message),
+                "waits": entry.outcome == Outcome.PENDING and me not in dict(entry.signed),
+                "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
+            }
+            for entry in filter(None, map(self._book.entry, names))
+        }
+
     def happened(self, me: str, wanted: Wanted) -> Response:
         found = self._book.ended(Filter(wanted.agent, wanted.person, wanted.namespace, wanted.day))
         entries = list(islice(found, wanted.skip, wanted.skip + _MOST_SHOWN + 1))
         return self.show(
-            "happened.html", me=me, entries=entries[:_MOST_SHOWN], wanted=wanted, more=len(entries) > _MOST_SHOWN, step=_MOST_SHOWN
+            "happened.html",
+            me=me,
+            entries=entries[:_MOST_SHOWN],
+            wanted=wanted,
+            more=len(entries) > _MOST_SHOWN,
+            step=_MOST_SHOWN,
+            back_until=partial(back_until, now=self._clock.now()),
         )
 
 
-def _gravest_first(facts: Iterable[Fact]) -> Sequence[Fact]:
-    """At a terminal the losses stand last, above the question. Here the buttons are always in sight, so what changes comes first, then who asks."""
-    told = [fact for fact in facts if fact.lines]
-    about = next((place for place, fact in enumerate(told) if fact.title in _ABOUT_THE_CHANGE), 0)
-    return sorted([*told[about:], *told[:about]], key=lambda fact: not fact.grave)
+def _card(group: Sequence[JsonObject], search: str, now: datetime) -> JsonObject:
+    """One request in the list, or the first of several."""
+    first, askers = group[0], Fact("Asked by", [_first(list(dict.fromkeys(map(asked_by, group))))])
+    left = time_left(min(group, key=ends), now)
+    if len(group) == 1:
+        target = [fact._replace(lines=[in_short(fact.lines, 1, "; ")]) for fact in about_the_target(first, now) if fact.lines]
+        facts = [*target, askers, *about_the_fate(first, now)]
+        return {"address": f"/requests/{name_of(first)}", "title": title_of(first), "rows": (), "more": 0, "facts": facts, "left": left}
+    return {
+        "address": f"/together/{name_of(first)}" + (f"?{urlencode({'search': search})}" if search else ""),
+        "title": title_of_all(group),
+        "rows": list(islice(rows_of(group, now), _ON_A_CARD)),
+        "more": len(group[_ON_A_CARD:]),
+        "facts": [askers, lost_with_each(group, now), *(fact for fact in facts_of_all(group, now) if fact.when)],
+        "left": left,
+    }
 
 
 def _first(names: Sequence[str]) -> str:
     return names[0] if len(names) == 1 else f"{names[0]}, and {len(names) - 1} more"
 
 
-def _gravity(request: JsonObject) -> int:
-    """How much would be lost for good. What nobody could count comes before a single volume."""
-    losses = mapping(request, "spec", "losses")
-    return sum(losses.values()) if losses else 2 * bool(losses_of(request))
+def _found(requests: Sequence[JsonObject], search: str) -> Sequence[JsonObject]:
+    """Those that have each word of the search in their name, target, requester or reason."""
+    words = search.casefold().split()
+
+    def fits(request: JsonObject) -> bool:
+        said = " ".join(say(request) for say in (name_of, target_of, asker_of, asked_by, reason_of)).casefold()
+        return all(word in said for word in words)
+
+    return list(filter(fits, requests)) if words else requests
 
 
 @cache

@@ -1,16 +1,26 @@
 """The Approval that carries a signature, as the terminal and the page create it."""
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
 from countersign.kube.document import Json, JsonObject, text
 from countersign.kube.errors import CountersignError, WireError
-from countersign.resources.names import API_VERSION
+from countersign.resources.names import API_VERSION, GROUP
 from countersign.resources.outcomes import ReviewerVerdict
 from countersign.reviewing.change_requests import name_of
 
 _LONGEST_NAME: Final = 253
 _ENDINGS: Final = {ReviewerVerdict.APPROVE: "", ReviewerVerdict.REJECT: "-rejects", ReviewerVerdict.CONFIRM: "-confirms"}
+_WEBHOOK: Final = rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request'
+_POLICY: Final = r"ValidatingAdmissionPolicy 'countersign-[^']*' with binding '[^']*' denied request"
+_OUR_REFUSAL: Final = re.compile(rf"(?:{_WEBHOOK}|{_POLICY}): (?!COUNTERSIGN COULD NOT)(.*)", re.DOTALL)
+
+
+def why_refused(answer: str) -> str:
+    """What a reviewer reads when the API server has refused their Approval: Countersign's own sentence, never a machine's error."""
+    ours = _OUR_REFUSAL.search(answer)
+    return ours[1] if ours else "Countersign takes no signatures at the moment. This was not signed. Tell your platform team."
 
 
 def approval_of(request: str, reviewer: str, verdict: ReviewerVerdict, comment: str, signature: str, lines: Sequence[str] = ()) -> Json:

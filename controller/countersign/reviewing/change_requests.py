@@ -1,14 +1,14 @@
 """What a change request says to people, at a terminal and on the page. It reads plain JSON, since loading our schemas takes longer than most commands."""
 
 import re
-from collections import Counter
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from countersign.kube.document import JsonObject, canonical, items, mapping, text
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP, MOST_AT_ONCE
+from countersign.resources.outcomes import Outcome
 
 LEFT_OUT: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 """Matches a line of a change that was cut, and the line that stands for lines that were left out (signatures/statement.py)."""
@@ -18,7 +18,8 @@ _CONFIRMING: Final = re.compile(
 )
 """Matches the lines of a change that registers a person, or a key, for that person's own changes alone."""
 
-NOT_COUNTED: Final = "not counted"
+_FAILED: Final = ", and that failed: "
+_HALF_A_YEAR: Final = 182
 _TOGETHER: Final = timedelta(minutes=5)
 """The longest time between two requests that belong to the same work."""
 
@@ -49,9 +50,41 @@ def target_of(request: JsonObject) -> str:
 
     target = mapping(request, "spec", "target")
     row = KINDS.get(GroupResource(text(target, "group"), text(target, "resource")))
-    place = f"{text(target, 'namespace')}/" if text(target, "namespace") else ""
+    return f"{row.words if row else text(target, 'resource')} {called(request)}"
+
+
+def called(request: JsonObject) -> str:
+    """The target's name, after its namespace."""
+    target = mapping(request, "spec", "target")
     name = " ".join(text(target, "name").split())  # some kinds take any characters
-    return f"{row.words if row else text(target, 'resource')} {place}{name}"
+    return "/".join(filter(None, (text(target, "namespace"), name)))
+
+
+def is_namespace(request: JsonObject) -> bool:
+    target = mapping(request, "spec", "target")
+    return (text(target, "group"), text(target, "resource")) == ("", "namespaces")
+
+
+def deletes(request: JsonObject) -> bool:
+    """Whether it deletes something that runs or holds data. People read the deletion of one of our settings as a change, by its lines."""
+    return text(request, "spec", "operation") == "DELETE" and text(request, "spec", "target", "group") != GROUP
+
+
+def outcome_of(request: JsonObject) -> str:
+    return text(request, "status", "outcome") or Outcome.PENDING.value
+
+
+def message_of(request: JsonObject) -> str:
+    """The state in a sentence, without the API server's error: that is for the platform team."""
+    message = text(request, "status", "message")
+    if outcome_of(request) == Outcome.PENDING and _FAILED in message:
+        return f"{message.partition(_FAILED)[0]}, and that failed. It tries again. If this persists, tell your platform team."
+    return message
+
+
+def asker_of(request: JsonObject) -> str:
+    """The agents, or the username."""
+    return ", ".join(items(request, "spec", "requester", "agents")) or text(request, "spec", "requester", "username")
 
 
 def reviewer_of(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:
@@ -88,23 +121,6 @@ def signed_of(request: JsonObject) -> str:
     return text(request, "status", "signed") or f"0 of {mapping(request, 'spec').get('required')}"
 
 
-def losses_of(request: JsonObject) -> str:
-    """The data that is lost for good, as in the statement; "" for nothing."""
-    losses = mapping(request, "spec", "losses")
-    if not losses and text(request, "spec", "operation") == "DELETE" and text(request, "spec", "target", "group") != GROUP:
-        return NOT_COUNTED  # custom resources, with their definition
-    return in_words(losses)
-
-
-def losses_in_all(requests: Sequence[JsonObject]) -> str:
-    """The data that is lost for good if all these changes happen; "" for nothing."""
-    total: Counter[str] = Counter()
-    for request in requests:
-        total.update({field: count for field, count in mapping(request, "spec", "losses").items() if count})
-    uncounted = sum(losses_of(request) == NOT_COUNTED for request in requests)
-    return ", ".join(filter(None, (in_words(total), f"{uncounted} {NOT_COUNTED}" if uncounted else "")))
-
-
 def in_words(losses: Mapping[str, int]) -> str:
     """From the fields of `losses`; "" for nothing."""
     words = (("volumes", "volume"), ("loadBalancers", "load balancer"))
@@ -120,8 +136,7 @@ def fits_a_list(request: JsonObject) -> bool:
     target, lines = mapping(spec, "target"), items(spec, "change", "lines")
     if target.get("group") == GROUP:
         return any("confirmingKeys" in line for line in lines) and all(map(_CONFIRMING.fullmatch, lines))
-    is_namespace = (target.get("group"), target.get("resource")) == ("", "namespaces")
-    small = spec.get("operation") == "UPDATE" and not is_namespace and len(lines) == 1 and not LEFT_OUT.search(lines[0])
+    small = spec.get("operation") == "UPDATE" and not is_namespace(request) and len(lines) == 1 and not LEFT_OUT.search(lines[0])
     return spec.get("operation") == "DELETE" or small
 
 
@@ -136,6 +151,17 @@ def in_one_unit(time: timedelta) -> str:
         if seconds >= 2 * length:
             return f"{seconds // length}{unit}"
     return f"{max(seconds, 0)}s"
+
+
+def ago(time: datetime, now: datetime) -> str:
+    minutes = (now - time) // timedelta(minutes=1)
+    units = (("years", 525_600), ("months", 43_800), ("days", 1_440), ("hours", 60), ("minutes", 1))
+    return next((f"{minutes // length} {unit} ago" for unit, length in units if minutes >= 2 * length), "just now")
+
+
+def day_of(day: date, now: datetime) -> str:
+    """Such as "29 December", in UTC. With the year if people could doubt it."""
+    return f"{day.day} {day:%B}" + (f" {day.year}" if abs(day.toordinal() - now.toordinal()) > _HALF_A_YEAR else "")
 
 
 def together(requests: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:

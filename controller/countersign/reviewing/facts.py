@@ -1,65 +1,75 @@
-"""What a reviewer needs to know before signing, in the order in which they need it: the losses come last, next to the question whether to sign."""
+"""What a reviewer needs to know before signing, in the order in which they need it. A phone shows `deciding` without scrolling."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.times import parse_time
+from countersign.kube.words import listed
 from countersign.resources.names import ANNOTATION_REASON
 from countersign.resources.outcomes import Outcome
+from countersign.resources.use import Use
 from countersign.reviewing.change_requests import (
     LEFT_OUT,
+    ago,
+    asker_of,
+    deletes,
     in_short,
-    losses_in_all,
-    losses_of,
+    in_words,
+    is_namespace,
     missing_of,
+    name_of,
+    outcome_of,
     round_of,
     signed_of,
     target_of,
     time_left,
 )
+from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
+from countersign.reviewing.gravity import is_protected, use_of
 
 _VERBS: Final = {"DELETE": "Delete", "UPDATE": "Change", "CREATE": "Create"}
 
 
 class Fact(NamedTuple):
-    """A title and its lines; without lines there is nothing to show. `grave`: it must catch the eye."""
+    """A title and its lines; without lines there is nothing to show. `grave`: it must catch the eye. `when` continues the title.
+
+    `folds`: the requester can make it long, so the page shows its beginning first. Otherwise it could push the losses off the screen.
+    """
 
     title: str
     lines: Sequence[str]
     grave: bool = False
+    when: str = ""
+    folds: bool = False
+
+    @property
+    def heading(self) -> str:
+        return f"{self.title} {self.when}".rstrip()
+
+    @property
+    def sentence(self) -> str:
+        return f"{self.heading}: {'; '.join(self.lines)}"
+
+
+class Row(NamedTuple):
+    """One of several requests. `warnings` must catch the eye, `notes` need not."""
+
+    request: JsonObject
+    what: str
+    warnings: Sequence[str]
+    notes: Sequence[str]
+
+
+def change_of(request: JsonObject) -> str:
+    operation = text(request, "spec", "operation")
+    return f"{_VERBS.get(operation, operation.capitalize())} {target_of(request)}"
 
 
 def title_of(request: JsonObject) -> str:
-    return f"{_VERBS.get(text(request, 'spec', 'operation'), '')} {target_of(request)} on {text(request, 'spec', 'cluster', 'name')}"
-
-
-def facts_of_all(requests: Sequence[JsonObject]) -> Iterator[Fact]:
-    """One numbered line for each request, grouped by requester. So no request can hide behind a long name."""
-    by_requester: dict[str, list[JsonObject]] = {}
-    for request in requests:
-        by_requester.setdefault(asked_by(request), []).append(request)
-    shown: list[JsonObject] = []
-    for who, asked in by_requester.items():
-        yield Fact("Asked by", [who])
-        yield Fact("Reason", list(dict.fromkeys(map(reason_of, asked))))
-        yield Fact("Changes", [f"{place}. {in_one_line(request)}" for place, request in enumerate(asked, len(shown) + 1)])
-        shown += asked
-    yield Fact("Lost for good", [f"{losses_in_all(requests) or 'nothing'}, in all"], grave=True)
-    yield Fact("Undo", [f"{place}. {kept}" for place, request in enumerate(shown, 1) if (kept := text(request, "status", "kept"))])
-
-
-def in_one_line(request: JsonObject) -> str:
-    deletes = text(request, "spec", "operation") == "DELETE"
-    more = losses_of(request) if deletes else " ".join(items(request, "spec", "change", "lines"))
-    return f"{_VERBS.get(text(request, 'spec', 'operation'), '')} {target_of(request)}{f': {more}' if more else ''}"
-
-
-def _environments_left(request: JsonObject) -> Sequence[str]:
-    """The environments that a namespace leaves. Only such updates of a namespace have change requests."""
-    target = mapping(request, "spec", "target")
-    leaves = text(request, "spec", "operation") == "UPDATE" and (text(target, "group"), text(target, "resource")) == ("", "namespaces")
-    return items(request, "spec", "environments") if leaves else ()
+    return f"{change_of(request)} on {text(request, 'spec', 'cluster', 'name')}"
 
 
 def asked_by(request: JsonObject) -> str:
@@ -73,26 +83,124 @@ def reason_of(request: JsonObject) -> str:
     return f'"{reason.replace(chr(34), chr(39))}" (its own words)' if reason else "none given"
 
 
-def facts_of(request: JsonObject, now: datetime, before: str = "") -> Iterator[Fact]:
-    """`before`: the requester's other requests, in words."""
-    yield Fact("Asked by", [asked_by(request)])
-    yield Fact("Reason", [reason_of(request)])
+def undoing(request: JsonObject, now: datetime) -> Sequence[str]:
+    """Who may undo it, and the command. Empty unless the deletion was made, and something of it is kept."""
+    fate = fate_of(request, now)
+    if fate is None or not fate.back or outcome_of(request) != Outcome.EXECUTED:
+        return ()
+    return f"{fate.who} can bring it back:", f"kubectl countersign undo {name_of(request)}"
+
+
+def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:
+    """What decides about one request."""
+    yield Fact("Undo", undoing(request, now))
+    yield from about_the_target(request, now)
+    yield Fact("Asked by", [asked_by(request)], folds=True)
+    yield Fact("Reason", [reason_of(request)], folds=True)
+    yield from about_the_fate(request, now)
+
+
+def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
+    """Warnings stand before the lines of a change, since an agent could hide them behind many lines."""
+    yield Fact("Protected", ["also from people"] if is_protected(request) else [], grave=True)
+    if not deletes(request):
+        operation, lines = text(request, "spec", "operation"), items(request, "spec", "change", "lines")
+        # Only an update that takes a namespace out of environments has a change request.
+        left = items(request, "spec", "environments") if operation == "UPDATE" and is_namespace(request) else ()
+        yield Fact("Leaves", [f"the environment {name}, which then no longer protects it" for name in left], grave=True)
+        unseen = "a part of this change, which you cannot read here: reject it, and ask for smaller changes"
+        yield Fact("Left out", [unseen] if any(map(LEFT_OUT.search, lines)) and operation != "DELETE" else [], grave=True)
+        yield Fact("Change", lines)
+        return
+    review = mapping(request, "status", "review")
+    seen = f" (seen {ago(parse_time(text(review, 'at')), now)})" if text(review, "inUse") else ""
+    yield Fact("In use", [f"{_in_use(request)}{seen}"], grave=use_of(request) is not Use.UNUSED, folds=True)
+    if made := text(review, "madeAt"):
+        maker = f"by {text(review, 'madeBy')}" if text(review, "madeBy") else "not known by whom"
+        yield Fact("Made", [f"{ago(parse_time(made), now)}, {maker}"], folds=True)
+
+
+def about_the_fate(request: JsonObject, now: datetime) -> Iterator[Fact]:
+    fate = fate_of(request, now)
+    if fate is not None:
+        yield Fact("Kept data", [fate.since] if fate.since else [])
+        yield Fact(LOST, ["; ".join(fate.lost) or "nothing"] if fate.lost or fate.back else [], grave=bool(fate.lost))
+        yield Fact(BACK, ["; ".join(fate.back)] if fate.back else [], when=fate.when)
+
+
+def use_in_a_word(request: JsonObject) -> str:
+    return {Use.UNUSED: "no", Use.UNKNOWN: "not known"}.get(use_of(request), "yes")
+
+
+def _in_use(request: JsonObject) -> str:
+    return ", ".join(filter(None, (use_in_a_word(request), text(request, "status", "review", "inUse"))))
+
+
+def details(request: JsonObject, now: datetime, before: str = "") -> Iterator[Fact]:
+    """The rest about one request. `before`: the requester's other requests, in words."""
+    if deletes(request):
+        counts = ", ".join(f"{kind}: {count}" for kind, count in mapping(request, "status", "impact").items())
+        secrets = in_short(items(request, "status", "review", "secrets"), 5)
+        yield Fact("Contains", list(filter(None, (counts, secrets and f"Secrets that its workloads name: {secrets}"))))
+        yield Fact("Deletes", items(request, "status", "losses") or items(request, "spec", "change", "lines"))
     yield Fact("Asked before", [before] if before else [])
     yield Fact("Round", [f"{round_of(request)}: an earlier request for the same change has ended"] if round_of(request) > 1 else [])
     yield Fact("Signed", [signed_of(request)])
-    yield Fact("Can sign", [in_short(missing_of(request))] if missing_of(request) else [])
-    outcome = text(request, "status", "outcome") or Outcome.PENDING.value
+    outcome = outcome_of(request)
+    yield Fact("Can sign", [in_short(missing_of(request))] if missing_of(request) and outcome == Outcome.PENDING else [])
     yield Fact("State", [f"{outcome}, {time_left(request, now)} left" if outcome == Outcome.PENDING else outcome])
-    lines = items(request, "spec", "change", "lines")
-    yield Fact("Change", lines)
-    unseen = "a part of this change, which you cannot read here: reject it, and ask for smaller changes"
-    yield Fact(
-        "Left out", [unseen] if any(map(LEFT_OUT.search, lines)) and text(request, "spec", "operation") != "DELETE" else [], grave=True
-    )
-    lost = "persistentvolumeclaims"  # they stand below, as volumes
-    rebuilt = ", ".join(f"{kind}: {count}" for kind, count in mapping(request, "status", "impact").items() if kind != lost)
-    yield Fact("Can be rebuilt", [rebuilt] if rebuilt else [])
-    if text(request, "spec", "operation") == "DELETE" or losses_of(request):
-        yield Fact("Lost for good", [losses_of(request) or "nothing", *items(request, "status", "losses")], grave=True)
-        yield Fact("Undo", [text(request, "status", "kept")] if text(request, "status", "kept") else [])
-    yield Fact("Leaves", [f"the environment {name}, which then no longer protects it" for name in _environments_left(request)], grave=True)
+
+
+def title_of_all(requests: Sequence[JsonObject]) -> str:
+    askers = list(dict.fromkeys(map(asker_of, requests)))
+    return f"{len(requests)} requests by {listed(askers, 2)} on {text(requests[0], 'spec', 'cluster', 'name')}"
+
+
+def rows_of(requests: Sequence[JsonObject], now: datetime) -> Iterator[Row]:
+    """A row says only what is not the same for all: `lost_with_each` and `facts_of_all` say that. So the odd one stands out."""
+    fates = _fates(requests, now)
+    shared, times = _shared_losses(fates), Counter(map(change_of, requests))
+    differing = [(words, say) for words, say in (("asked by", asked_by), ("reason:", reason_of)) if len(set(map(say, requests))) > 1]
+    for request, fate in zip(requests, fates, strict=True):
+        is_idle, lost = use_of(request) is Use.UNUSED, [each for each in fate.lost if each not in shared]
+        warnings = [
+            "Protected also from people" if is_protected(request) else "",
+            "" if is_idle else f"In use: {_in_use(request)}",
+            f"{LOST}: {'; '.join(lost)}" if lost else "",
+        ]
+        notes = [
+            *(["not in use"] * is_idle if deletes(request) else items(request, "spec", "change", "lines")),
+            in_words({"volumes": mapping(request, "spec", "losses").get("volumes", 0)}) if fate.back else "",
+            *(f"{words} {say(request)}" for words, say in differing),
+            f"asked more than once, here as {name_of(request)}" if times[change_of(request)] > 1 else "",
+        ]
+        yield Row(request, change_of(request), list(filter(None, warnings)), list(filter(None, notes)))
+
+
+def lost_with_each(requests: Sequence[JsonObject], now: datetime) -> Fact:
+    fates = _fates(requests, now)
+    if shared := _shared_losses(fates):
+        return Fact(LOST, ["; ".join(shared)], grave=True, when="with each")
+    if losing := sum(bool(fate.lost) for fate in fates):
+        return Fact(LOST, [f"see {losing} of the {len(fates)} requests"], grave=True)
+    return Fact(LOST, ["nothing"] if any(fate.back for fate in fates) else [])
+
+
+def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact]:
+    for title, say in (("Asked by", asked_by), ("Reason", reason_of)):
+        said = set(map(say, requests))
+        yield Fact(title, list(said) if len(said) == 1 else [], folds=True)
+    fates = _fates(requests, now)
+    for when, count in Counter(fate.when for fate in fates if fate.back).items():
+        which = "all" if count == len(fates) else f"{count} of the"
+        yield Fact(BACK, [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)], when=when)
+    seen = [parse_time(at) for each in requests if deletes(each) and (at := text(each, "status", "review", "at"))]
+    yield Fact("Use was seen", [ago(min(seen), now)] if seen else [])
+
+
+def _fates(requests: Sequence[JsonObject], now: datetime) -> list[Fate]:
+    return [fate_of(request, now) or Fate() for request in requests]
+
+
+def _shared_losses(fates: Sequence[Fate]) -> list[str]:
+    return [each for each in fates[0].lost if all(each in fate.lost for fate in fates)]

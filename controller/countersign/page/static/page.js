@@ -1,12 +1,25 @@
-// Passkeys, and lists that stay up to date. All else is HTML from the server.
+// Passkeys, and pages that stay up to date. All else is HTML from the server.
 
 const decode = text => Uint8Array.from(atob(text), character => character.charCodeAt(0));
 const encode = buffer => btoa(String.fromCharCode(...new Uint8Array(buffer)));
+const one = selector => document.querySelector(selector);
+const all = selector => [...document.querySelectorAll(selector)];
+const pause = time => new Promise(resolve => setTimeout(resolve, time));
+const read = address => fetch(address).then(answer => (answer.ok ? answer.json() : null)).catch(() => null);
+
+// An error whose words are for people. They read no other.
+class Told extends Error {}
+
+function passkeys() {
+  if (navigator.credentials?.get && window.PublicKeyCredential) return navigator.credentials;
+  throw new Told("This browser has no passkeys. Open the link in Safari, Chrome, Edge or Firefox.");
+}
 
 async function touch(challenge) {
-  const { response } = await navigator.credentials.get({
-    publicKey: { challenge: decode(challenge), rpId: location.hostname, userVerification: "required" },
-  });
+  const { response } = await passkeys().get({ publicKey: { challenge, rpId: location.hostname, userVerification: "required" } });
+  const fits = /^\{"type":"webauthn.get","challenge":"[\w-]+","origin":/.test(atob(encode(response.clientDataJSON))); // as OpenSSH demands
+  const verified = new Uint8Array(response.authenticatorData)[32] & 4;
+  if (!fits || !verified) throw new Told("Countersign cannot verify this password manager's passkeys. Update it, or make a passkey on your phone.");
   return {
     client_data: encode(response.clientDataJSON),
     authenticator_data: encode(response.authenticatorData),
@@ -19,35 +32,55 @@ async function post(path, body) {
     method: "POST",
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify(body),
+    keepalive: true, // also while the page closes
   }).catch(() => null);
   const told = await answer?.json().catch(() => null); // a proxy may answer with its own page, also with 200
-  if (!told) throw new Error("Countersign did not answer. Try again in a moment, or load the page again.");
-  if (!answer.ok) throw new Error(told.said);
+  if (!told) throw new Told("Countersign did not answer. Try again in a moment, or load the page again.");
+  if (!answer.ok) throw new Told(told.said);
   return told.said ?? "";
 }
 
-// Runs `action` when the form is sent, and shows what it returns or throws. Disabled buttons lose the focus, and so does a form that is gone.
+const inLocalTime = text =>
+  text.replace(/\d{4}-\d\d-\d\dT[\d:]{8}Z/g, time =>
+    new Date(time).toLocaleString("en-GB", { day: "numeric", month: "long", hour: "2-digit", minute: "2-digit", timeZoneName: "short" }));
+
+const said = one(".said[role=status]");
+function show(text, failed = false) {
+  said.textContent = inLocalTime(text);
+  said.classList.toggle("grave", failed);
+}
+
+// What sticks to the lower edge is in sight already: scrolling to it would take the target's name off the screen.
+function focus(element) {
+  const edge = element.closest(".edge");
+  element.focus({ preventScroll: !!edge && getComputedStyle(edge).position === "sticky" });
+  if (element.matches("input")) element.scrollIntoView({ block: "center" });
+}
+
+function explain(error) {
+  if (error instanceof Told) return error.message;
+  if (error.name === "NotAllowedError" || error.name === "AbortError") return "Nothing happened: no passkey was used. Try again.";
+  console.error(error);
+  return "This browser could not use a passkey. Try again, or open the link in another browser.";
+}
+
+// Runs `action` when the form is sent, and shows what it returns or throws. Buttons that go lose the focus.
 function onSubmit(selector, action) {
-  const form = document.querySelector(selector);
+  const form = one(selector);
   form?.addEventListener("submit", async event => {
     event.preventDefault();
-    const said = document.querySelector("main > .said[role=status]");
-    const buttons = form.querySelectorAll("button");
-    const show = (text, failed) => {
-      said.textContent = text;
-      said.classList.toggle("grave", failed);
-    };
-    buttons.forEach(button => (button.disabled = true));
+    if (form.classList.contains("busy")) return;
+    form.classList.add("busy");
+    let next = said;
     try {
-      show("Touch your passkey…", false);
-      show(await action(form, event.submitter), false);
+      show("Touch your passkey…");
+      show(await action(form, event.submitter));
     } catch (error) {
-      const unused = error.name === "NotAllowedError" || error.name === "AbortError";
-      show(unused ? "Nothing happened: no passkey was used. Try again." : error.message, true);
-    } finally {
-      buttons.forEach(button => (button.disabled = false));
-      (form.isConnected ? event.submitter : said).focus();
+      show(explain(error), true);
+      next = error.cause ?? event.submitter;
     }
+    form.classList.remove("busy");
+    focus(next?.offsetParent ? next : said);
   });
 }
 
@@ -63,26 +96,190 @@ const FRESH = 4 * 60 * 1000; // a challenge to sign in counts for five minutes (
 onSubmit("form.sign-in", async form => {
   const fresh = Date.now() - opened < FRESH ? form : (await current())?.querySelector("form.sign-in");
   const { at, challenge } = (fresh ?? form).dataset;
-  await post("/sign-in", { at, ...(await touch(challenge)) });
+  await post("/sign-in", { at, ...(await touch(decode(challenge))) }).catch(async error => {
+    if (!remembered() || (await counts()) !== false) throw error;
+    throw new Told("Your team has not registered your new passkey yet. Do not make another: “Make a passkey” shows the line to send them.");
+  });
+  if (remembered() && (await counts())) remembered(null);
   location.reload();
   return "";
 });
 
-onSubmit("form.sign", async (form, { value: verdict }) => {
-  const { names, [verdict.toLowerCase()]: challenge } = form.dataset;
-  const answer = await touch(challenge);
-  const said = await post("/sign", { names: names.split(" "), verdict, comment: form.comment.value, ...answer });
-  form.remove();
-  const page = await current();
-  if (page?.title === document.title) document.querySelector("dl").replaceWith(page.querySelector("dl")); // a group is no more
-  document.querySelector(".said:not([role])")?.remove();
-  return said;
+// ── signing ──
+
+const HELD = 5000;
+let shown = ""; // the request's message that people have seen; one that comes during a touch waits
+const rows = all(".targets li"); // of several requests; they stay those that the person has read
+const whole = one(".exact")?.textContent;
+const box = row => row.querySelector("[type=checkbox]");
+const takes = (row, verdict) => row.dataset[verdict === "Reject" ? "open" : "waits"] !== "false";
+const chosen = verdict => rows.filter(row => box(row).checked && takes(row, verdict));
+
+// The list without the requests that the person has left out (signatures/statement_list.py).
+function listOf(some) {
+  const names = new Set(some.map(row => row.dataset.name));
+  const [first, ...lines] = whole.trimEnd().split("\n");
+  return [first, ...lines.filter(line => names.has(line.split("  ")[1])), ""].join("\n");
+}
+
+function count() {
+  for (const button of all(".verdicts button")) {
+    button.querySelector("span").textContent = chosen(button.value).length || "";
+    button.hidden = !rows.some(row => takes(row, button.value));
+  }
+  one(".exact").textContent = listOf(rows.filter(row => box(row).checked));
+}
+
+function checkNames(places) {
+  one(".targets")?.classList.add("asking");
+  for (const input of places.flatMap(place => [...place.querySelectorAll(".name input")])) {
+    const typed = input.value.trim();
+    if (typed === input.dataset.short || typed === input.dataset.long) continue;
+    const missing = `To approve, type the name of the target${rows.length ? ", or leave it out" : ""}.`;
+    throw new Told(typed ? "That is not the target's name. Is this the target that you mean?" : missing, { cause: input });
+  }
+}
+
+// Whether the approval stands. People who have read "Approved" and leave mean it, and a hidden page may never run again.
+async function stands() {
+  const undo = one(".undo");
+  const over = new AbortController();
+  show("Approved.");
+  undo.hidden = false;
+  focus(undo);
+  const result = await new Promise(resolve => {
+    const on = (target, name, listener) => target.addEventListener(name, listener, { signal: over.signal });
+    on(undo, "click", () => resolve(false));
+    on(window, "pagehide", () => resolve(true));
+    on(document, "visibilitychange", () => document.hidden && resolve(true));
+    setTimeout(resolve, HELD, true);
+  });
+  over.abort();
+  undo.hidden = true;
+  return result;
+}
+
+onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
+  const some = chosen(verdict);
+  const as_list = rows.length > 0;
+  if (as_list && !some.length) throw new Told("Tick at least one request.");
+  if (verdict === "Approve") checkNames(as_list ? some : [form]);
+  const challenge = decode(dataset.challenge); // it ends with the digest of the text
+  if (as_list) challenge.set(new Uint8Array(await crypto.subtle.digest("SHA-512", new TextEncoder().encode(listOf(some)))), challenge.length - 64);
+  const names = as_list ? some.map(row => row.dataset.name) : [form.dataset.names];
+  const signed = { names, as_list, verdict, comment: form.comment.value };
+  const boxes = one("fieldset") ?? {};
+  boxes.disabled = true; // a change would no longer count
+  try {
+    const answer = await touch(challenge);
+    if (verdict === "Approve" && !(await stands())) return "Undone. Nothing was sent.";
+    show("Signed. Counting…");
+    const told = await post("/sign", { ...signed, ...answer });
+    if (form.comment) form.comment.value = ""; // it would be sent again with a rejection
+    await follow(form);
+    shown = form.dataset.message; // the answer says it
+    return told;
+  } finally {
+    boxes.disabled = false;
+  }
 });
+
+// Shows what has happened to the requests. What people have typed stays.
+async function follow(form) {
+  const names = form.dataset.names.split(" ");
+  const states = {};
+  for (let start = 0; start < names.length; start += 25) { // proxies refuse long addresses
+    Object.assign(states, await read(`/states?${new URLSearchParams(names.slice(start, start + 25).map(name => ["name", name]))}`));
+  }
+  for (const row of rows) {
+    const { waits, open, message } = states[row.dataset.name] ?? {};
+    if (waits === undefined) continue;
+    if (!open || (!waits && takes(row, "Approve"))) box(row).checked = false;
+    box(row).disabled = !open;
+    Object.assign(row.dataset, { waits, open });
+    const state = row.querySelector(".state");
+    const text = waits ? "" : inLocalTime(message);
+    if (state.textContent !== text) state.textContent = text;
+  }
+  if (rows.length) return count();
+  const { version } = states[names[0]] ?? form.dataset;
+  const fresh = version !== form.dataset.version && (await current())?.querySelector("form.sign");
+  if (!fresh) return;
+  form.dataset.version = fresh.dataset.version;
+  for (const part of fresh.querySelectorAll("[data-part]")) {
+    const old = form.querySelector(`[data-part=${part.dataset.part}]`);
+    if (old.innerHTML === part.innerHTML) continue;
+    if (old.contains(document.activeElement)) said.focus({ preventScroll: true });
+    old.replaceChildren(...part.childNodes);
+  }
+  form.dataset.message = fresh.dataset.message;
+}
+
+async function keepFollowing(form) {
+  // Enter in a field would press the first button, which is Reject.
+  form.addEventListener("keydown", event => {
+    if (event.key !== "Enter" || !event.target.matches("input")) return;
+    event.preventDefault();
+    if (event.target.matches(".name input")) form.querySelector("[value=Approve]")?.click();
+  });
+  if (rows.length) {
+    form.addEventListener("change", count);
+    count();
+  }
+  for (;;) {
+    if (form.dataset.message !== shown && !form.classList.contains("busy")) show((shown = form.dataset.message));
+    await pause(1000);
+    if (!document.hidden) await follow(form).catch(console.error);
+  }
+}
+if (one("form.sign")) keepFollowing(one("form.sign"));
+
+// ── the first passkey ──
+
+// The passkey that was made here, and that does not count yet. Some browsers, and some companies, forbid storage.
+let made = null;
+function remembered(fresh) {
+  if (fresh !== undefined) made = fresh;
+  try {
+    if (fresh !== undefined) localStorage.passkey = JSON.stringify(fresh);
+    return JSON.parse(localStorage.passkey);
+  } catch {
+    return made;
+  }
+}
+const counts = () => read(`/registered?${new URLSearchParams({ fingerprint: remembered()?.fingerprint })}`);
+
+async function showMade() {
+  one(".made pre").textContent = remembered().line;
+  one(".made code").textContent = remembered().fingerprint;
+  one(".counts").textContent = "Your team has not registered it yet.";
+  one(".made").hidden = false;
+  one("form.register").hidden = true;
+  while (document.hidden || !(await counts())) await pause(3000);
+  one(".counts").textContent = "Your team has registered it. You can sign in.";
+  remembered(null);
+}
+if (one(".made") && remembered()) showMade();
+
+one(".another")?.addEventListener("click", () => {
+  remembered(null);
+  location.reload();
+});
+
+// The public key's point. Some password managers hand it over only within the attestation: x and y of a COSE key (RFC 9053).
+function pointOf(response) {
+  const key = new Uint8Array(response.getPublicKey?.() ?? []);
+  if (key.length === 91) return key.slice(-65);
+  const found = /\x21\x58\x20(.{32})\x22\x58\x20(.{32})/s.exec(atob(encode(response.attestationObject)));
+  if (!found) throw new Told("Countersign cannot use this kind of passkey. Make one on your phone, or on a security key.");
+  return decode(btoa(`\x04${found[1]}${found[2]}`));
+}
 
 onSubmit("form.register", async (form, _) => {
   const host = location.hostname;
-  const name = form.who.value.trim().replace(/[^A-Za-z0-9._@-]+/g, "-");
-  const { response } = await navigator.credentials.create({
+  const name = form.who.value.trim();
+  const plain = name.normalize("NFKD").replace(/\p{M}/gu, "").replaceAll("ß", "ss").match(/[\w.@-]+/g) ?? [];
+  const { response } = await passkeys().create({
     publicKey: {
       challenge: crypto.getRandomValues(new Uint8Array(32)),
       rp: { id: host, name: "Countersign" },
@@ -92,14 +289,10 @@ onSubmit("form.register", async (form, _) => {
     },
   });
   const kind = "sk-ecdsa-sha2-nistp256@openssh.com";
-  const point = new Uint8Array(response.getPublicKey()).slice(-65);
-  const key = new Uint8Array([kind, "nistp256", point, host].flatMap(field));
+  const key = new Uint8Array([kind, "nistp256", pointOf(response), host].flatMap(field));
   const digest = encode(await crypto.subtle.digest("SHA-256", key)).replace(/=+$/, "");
-  const made = document.querySelector(".made");
-  made.querySelector("pre").textContent = `${kind} ${encode(key)} passkey-${name}`;
-  made.querySelector("code").textContent = `SHA256:${digest}`;
-  made.hidden = false;
-  form.remove();
+  remembered({ line: `${kind} ${encode(key)} ${["passkey", ...plain].join("-")}`, fingerprint: `SHA256:${digest}` });
+  showMade();
   return "Your passkey is ready.";
 });
 
@@ -109,18 +302,18 @@ function field(value) {
   return [0, 0, 0, bytes.length, ...bytes];
 }
 
-document.querySelector(".copy")?.addEventListener("click", async ({ target }) => {
-  const line = document.querySelector(".made pre");
+one(".copy")?.addEventListener("click", async ({ target }) => {
+  const line = one(".made pre");
   getSelection().selectAllChildren(line);
   const copied = navigator.clipboard.writeText(line.textContent); // some browsers, and some companies, forbid it
   target.textContent = await copied.then(() => "Copied", () => "Selected: copy it by hand");
 });
 
-document.querySelector("[data-post]")?.addEventListener("click", async ({ target }) => {
+one("[data-post]")?.addEventListener("click", async ({ target }) => {
   await post(target.dataset.post, {}).then(() => location.reload(), error => alert(error.message));
 });
 
-const live = document.querySelector("[data-live]");
+const live = one("[data-live]");
 if (live) {
   setInterval(async () => {
     if (document.hidden) return;

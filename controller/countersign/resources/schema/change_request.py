@@ -27,6 +27,7 @@ from countersign.resources.schema.base import (
     read,
 )
 from countersign.resources.types import Change, ChangeRequest, Cluster, Losses, Requester, Target
+from countersign.resources.use import Use
 
 _Uid = Annotated[str, Field(max_length=128)]
 _Digest = Annotated[str, Field(max_length=71, pattern=DIGEST)]
@@ -121,6 +122,21 @@ class SignatureModel(Closed):
     at: Annotated[Time | None, Field(description="When the Approval was created.")] = None
 
 
+class ReviewModel(Closed):
+    """What reviewers read about the target. The operator reads it once, when the request is new. Signatures do not cover it."""
+
+    at: Annotated[Time | None, Field(description="When the operator read it.")] = None
+    protected_from_people: Annotated[bool, Field(description="Whether one of the request's environments holds people back, too.")] = False
+    use: Annotated[Use, Field(description="The gravest way in which the target of a deletion is in use.")] = Use.UNKNOWN
+    in_use: Annotated[str, Field(max_length=1024, description="The same in words: pods, Services, hosts, mounts.")] = ""
+    made_at: Annotated[Time | None, Field(description="When the target was created.")] = None
+    made_by: Annotated[str, Field(max_length=1024, description="Who created it, if the API server has noted that.")] = ""
+    secrets: Annotated[
+        tuple[_Name, ...],
+        Field(max_length=8, description="Some Secrets that the workloads of a namespace name.", json_schema_extra=ATOMIC),
+    ] = ()
+
+
 class ChangeRequestStatus(Status):
     """What the operator has seen of this request. Nobody else writes it. It can end a round, and never allows anything."""
 
@@ -132,7 +148,7 @@ class ChangeRequestStatus(Status):
         tuple[Annotated[str, Field(max_length=1024)], ...],
         Field(
             max_length=64,
-            description="What would be lost for good, by name and size, as it was when the request was new. Signatures cover spec.losses.",
+            description="The claims and load balancers that would be deleted, as they were when the request was new. Signatures cover spec.losses.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -143,6 +159,7 @@ class ChangeRequestStatus(Status):
             description="How long data is kept after the deletion, so that people can undo it; and what is lost for good.",
         ),
     ] = ""
+    review: ReviewModel | None = None
     approvals: Annotated[
         tuple[SignatureModel, ...],
         Field(max_length=64, description="The signatures that count now.", json_schema_extra=list_map("reviewer")),
@@ -176,7 +193,7 @@ CHANGE_REQUEST = Kind(
         Column("Resource", ".spec.target.resource", "The kind of its target."),
         Column("Namespace", ".spec.target.namespace", "The target's namespace."),
         Column("Target", ".spec.target.name", "The target's name."),
-        Column("Volumes", ".spec.losses.volumes", "How many volumes would be lost for good.", type="integer"),
+        Column("Volumes", ".spec.losses.volumes", "How many volumes would be deleted.", type="integer"),
         Column("Requester", ".spec.requester.username", "Who asked."),
         Column("Sponsors", ".spec.requester.sponsors", "Who runs the agent, and cannot sign."),
         Column("Expires", ".spec.expiresAt", "Until when signatures count."),

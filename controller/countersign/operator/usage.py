@@ -1,0 +1,178 @@
+"""Says whether the target of a deletion is in use, from the objects around it. Pure: operator/impact.py reads them.
+
+A pod counts until it has ended, also if it is not ready: a broken service is just what an agent wants to delete and recreate.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from countersign.kube.document import JsonObject, items, mapping, strings, text
+from countersign.kube.words import listed
+from countersign.resources.use import Use
+
+_NAMED: Final = 2
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    use: Use
+    words: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Runner:
+    """A pod, or a workload that makes pods. `active`: it has not ended, and is neither stopped nor suspended. `owner`: the kind and name of a pod's workload."""
+
+    kind: str
+    name: str
+    active: bool
+    ready: bool
+    owner: tuple[str, str]
+    labels: Mapping[str, str]
+    claims: frozenset[str]
+    secrets: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Door:
+    """A Service with its selector, or an Ingress with its hosts and the Services behind it."""
+
+    name: str
+    selector: Mapping[str, str]
+    hosts: Sequence[str]
+    backends: frozenset[str]
+
+    def selects(self, runner: Runner) -> bool:
+        return bool(self.selector) and self.selector.items() <= runner.labels.items()
+
+
+def runner_of(kind: str, document: JsonObject) -> Runner:
+    name, spec = text(document, "metadata", "name"), mapping(document, "spec")
+    pod = document if kind == "pod" else mapping(spec, "template") or mapping(spec, "jobTemplate", "spec", "template")
+    labels, volumes = strings(pod, "metadata", "labels"), items(pod, "spec", "volumes")
+    above = next((each for each in items(document, "metadata", "ownerReferences") if each.get("controller")), None)
+    owner = text(above, "kind"), text(above, "name")
+    if owner[0] == "ReplicaSet":
+        owner = "Deployment", owner[1].removesuffix(f"-{labels.get('pod-template-hash')}")
+    claims = {
+        f"{name}-{text(each, 'name')}" if "ephemeral" in each else text(each, "persistentVolumeClaim", "claimName") for each in volumes
+    }
+    secrets = {*_values(pod.get("spec"), "secret", "secretName")}
+    secrets.update(*(_values(pod.get("spec"), member, "name") for member in ("secret", "secretRef", "secretKeyRef")))
+    return Runner(
+        kind=kind,
+        name=name,
+        active=text(document, "status", "phase") not in ("Succeeded", "Failed") and spec.get("replicas") != 0 and not spec.get("suspend"),
+        ready=any((text(each, "type"), text(each, "status")) == ("Ready", "True") for each in items(document, "status", "conditions")),
+        owner=owner,
+        labels=labels,
+        claims=frozenset(claims - {""}),
+        secrets=frozenset(secrets),
+    )
+
+
+def door_of(document: JsonObject) -> Door:
+    """Also of a Gateway or a route, which have hosts."""
+    spec = mapping(document, "spec")
+    hosts = [*items(spec, "hostnames"), *(text(each, "host") for each in items(spec, "rules"))]
+    hosts += [text(each, "hostname") for each in items(spec, "listeners")]
+    backends = frozenset(_values(spec, "service", "name"))
+    return Door(text(document, "metadata", "name"), strings(spec, "selector"), list(dict.fromkeys(filter(None, hosts))), backends)
+
+
+def _values(tree: Any, *path: str) -> Iterator[str]:
+    """The texts at this path, however deep in the tree it begins."""
+    if isinstance(tree, dict):
+        if path[0] in tree and (found := text(tree, *path)):
+            yield found
+        tree = list(tree.values())
+    for each in tree if isinstance(tree, list) else ():
+        yield from _values(each, *path)
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """What one namespace has."""
+
+    runners: Sequence[Runner]
+    services: Sequence[Door]
+    ingresses: Sequence[Door]
+
+    def namespace(self) -> Usage:
+        if running := self._running(self.runners):
+            return running
+        if outside := [each.name for each in self.services if not each.selector]:
+            return Usage(Use.UNKNOWN, f"no pod runs, but Service {listed(outside, _NAMED)} leads elsewhere")
+        return Usage(Use.UNUSED, "nothing runs")
+
+    def workload(self, kind: str, name: str) -> Usage:
+        own = [each for each in self.runners if (kind, name) in (each.owner, (each.kind, each.name))]
+        return self._running(own) or Usage(Use.UNUSED, "stopped")
+
+    def service(self, door: Door) -> Usage:
+        if not door.selector:
+            return Usage(Use.UNKNOWN, "it selects no pods, and may lead elsewhere")
+        behind = [each for each in self.runners if each.active and door.selects(each)]
+        if not behind:
+            return Usage(Use.UNUSED, "nothing runs behind it")
+        return Usage(Use.SERVING, "; ".join([_state(behind), *self._hosts([door.name])]))
+
+    def claims(self, names: Collection[str]) -> Usage:
+        users = [each for each in self.runners if not each.claims.isdisjoint(names)]
+        if active := [each for each in users if each.active]:
+            return Usage(Use.MOUNTED, f"mounted by {_names(_pods(active) or active)}")
+        stopped = [each for each in users if each.kind != "pod"]
+        return Usage(Use.UNUSED, "not mounted" + (f"; the stopped {_names(stopped)} needs it" if stopped else ""))
+
+    def secret(self, name: str) -> Usage:
+        """Programs also read Secrets through the API, so nobody can say that one is unused."""
+        users = [each for each in self.runners if each.active and name in each.secrets]
+        return Usage(Use.MOUNTED, f"used by {_names(_pods(users) or users)}") if users else Usage(Use.UNKNOWN, "no pod mounts it")
+
+    def _running(self, runners: Sequence[Runner]) -> Usage | None:
+        active = [each for each in runners if each.active]
+        if not active:
+            return None
+        doors = [door.name for door in self.services if any(map(door.selects, active))]
+        mounting = [each for each in active if each.claims]
+        words = [
+            _state(active),
+            *([f"behind Service {listed(doors, _NAMED)}"] if doors else []),
+            *self._hosts(doors),
+            *([f"data mounted by {_names(_pods(mounting) or mounting)}"] if mounting else []),
+        ]
+        return Usage(Use.MOUNTED if mounting else Use.SERVING if doors else Use.RUNNING, "; ".join(words))
+
+    def _hosts(self, services: Collection[str]) -> list[str]:
+        hosts = sorted({host for each in self.ingresses if not each.backends.isdisjoint(services) for host in each.hosts})
+        return [f"at {listed(hosts, 1)}"] if hosts else []
+
+
+def of_a_route(document: JsonObject) -> Usage:
+    hosts = door_of(document).hosts
+    return Usage(Use.SERVING, f"it routes {listed(hosts, _NAMED) or 'traffic'}")
+
+
+def of_a_cron_job(document: JsonObject) -> Usage:
+    last = text(document, "status", "lastScheduleTime")
+    ran = f"last run on {last[:10]}" if last else "it has never run"
+    if mapping(document, "spec").get("suspend") and not items(document, "status", "active"):
+        return Usage(Use.UNUSED, f"suspended; {ran}")
+    return Usage(Use.RUNNING, f"schedule {text(document, 'spec', 'schedule')}; {ran}")
+
+
+def _pods(runners: Sequence[Runner]) -> list[Runner]:
+    return [each for each in runners if each.kind == "pod"]
+
+
+def _state(active: Sequence[Runner]) -> str:
+    pods = _pods(active)
+    if not pods:
+        return f"no pod runs now, but {_names(active)} can start some"
+    ready = sum(each.ready for each in pods)
+    return f"{'running, ' if ready else ''}{ready} of {len(pods)} pods ready"
+
+
+def _names(runners: Sequence[Runner]) -> str:
+    return listed([f"{each.kind} {each.name}" for each in runners], 1)
