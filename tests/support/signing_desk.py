@@ -22,6 +22,12 @@ PAYMENTS = "delete-namespace-payments-00000000"
 """The name of `change_request()`."""
 
 
+def looked_at(use: str = "Unused", words: str = "nothing runs", *, lost: str = "", **review: Any) -> Json:
+    """The status of a deletion that the operator has looked at. By default it is harmless: unused, and all of it comes back."""
+    kept = "Kept for 7d after the deletion: every object in it." + (f" Lost for good: {lost}." if lost else "")
+    return {"losses": [], "kept": kept, "review": {"at": "2026-11-22T12:00:00Z", "use": use, "inUse": words, **review}}
+
+
 class Desk(FakeKubectl):
     """Approvals are judged, and the status is written, by the rules of the webhook and the operator. It differs from them: all at once."""
 
@@ -36,6 +42,11 @@ class Desk(FakeKubectl):
         for request in requests:
             self.put({**render_change_request(request), "status": {"outcome": "Pending"}})
         self.write_status()
+
+    def harmless(self) -> "Desk":
+        for name in self.requests:
+            self.set_status(name, **looked_at())
+        return self
 
     def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         if document["kind"] != "Approval":

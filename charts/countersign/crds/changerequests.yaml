@@ -299,7 +299,7 @@ spec:
                 maxProperties: 64
                 type: object
               losses:
-                description: What would be lost for good, by name and size, as it was when the request was new. Signatures cover spec.losses.
+                description: The claims and load balancers that would be deleted, as they were when the request was new. Signatures cover spec.losses.
                 items:
                   maxLength: 1024
                   type: string
@@ -310,6 +310,60 @@ spec:
                 description: How long data is kept after the deletion, so that people can undo it; and what is lost for good.
                 maxLength: 2048
                 type: string
+              review:
+                description: What reviewers read about the target. The operator reads it once, when the request is new. Signatures do not cover
+                  it.
+                properties:
+                  at:
+                    maxLength: 64
+                    type: string
+                    x-kubernetes-validations:
+                    - rule: self.matches("^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$")
+                      message: write a time in UTC, such as 2027-11-01T00:00:00Z
+                    - message: there is no such day or hour
+                      rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
+                    description: When the operator read it.
+                  protectedFromPeople:
+                    default: false
+                    description: Whether one of the request's environments holds people back, too.
+                    type: boolean
+                  use:
+                    description: The gravest way in which the target of a deletion is in use.
+                    enum:
+                    - Mounted
+                    - Serving
+                    - Running
+                    - Unknown
+                    - Unused
+                    type: string
+                    default: Unknown
+                  inUse:
+                    description: 'The same in words: pods, Services, hosts, mounts.'
+                    maxLength: 1024
+                    type: string
+                  madeAt:
+                    maxLength: 64
+                    type: string
+                    x-kubernetes-validations:
+                    - rule: self.matches("^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$")
+                      message: write a time in UTC, such as 2027-11-01T00:00:00Z
+                    - message: there is no such day or hour
+                      rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
+                    description: When the target was created.
+                  madeBy:
+                    description: Who created it, if the API server has noted that.
+                    maxLength: 1024
+                    type: string
+                  secrets:
+                    description: Some Secrets that the workloads of a namespace name.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
               approvals:
                 description: The signatures that count now.
                 items:
@@ -405,7 +459,7 @@ spec:
     - name: Volumes
       type: integer
       jsonPath: .spec.losses.volumes
-      description: How many volumes would be lost for good.
+      description: How many volumes would be deleted.
     - name: Requester
       type: string
       jsonPath: .spec.requester.username

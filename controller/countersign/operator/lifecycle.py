@@ -45,6 +45,9 @@ class Impact(Protocol):
     async def losses(self, target: Target) -> Sequence[str]:
         """The data that would be lost for good, by name and size. The length of the list is limited. Raises CountersignError."""
 
+    async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
+        """Whether the target is in use, who made it, and whether it is protected from people."""
+
 
 class Kept(Protocol):
     """`planned` and `keep` return a sentence that says what is kept of a deletion. Both raise CountersignError."""
@@ -214,6 +217,8 @@ class Lifecycle:
             impact = await self._impact_of(request, snapshot, now)
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
             end, impact = await self._keep(request, state, end, impact, snapshot, was_approved=outcome == Outcome.APPROVED)
+        if "review" not in before and "losses" in impact and end.outcome not in _ENDED:
+            impact = {**impact, "review": await self._impact.review(request, snapshot, now)}
         if await self._statuses.report(request_report(request, state, end, impact)) and outcome != end.outcome:
             await self._notices.tell(notice_of(request, end))
         watched = request.operation == "DELETE" and request.target.kind == NAMESPACES and now - (request.meta.created or now) > _LOOK_EVERY
