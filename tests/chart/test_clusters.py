@@ -111,6 +111,23 @@ def test_without_the_prometheus_operator_nothing_of_it_is_there(chart: Chart) ->
     assert not {kind for kind, _ in chart.names()} & {"PodMonitor", "ServiceMonitor", "PrometheusRule"}
 
 
+def test_the_alerts_bring_the_metrics_that_they_need(chart: Chart) -> None:
+    alone = AUTO["prometheusRule"]
+    for process in PROCESSES:
+        monitor = chart.find("PodMonitor", f"countersign-{process}", {**NAMED, "prometheusRule": alone})
+        assert monitor["metadata"]["labels"]["release"] == "kube-prometheus-stack"
+    assert "PodMonitor" not in {kind for kind, _ in chart.names({**NAMED, "prometheusRule": {**alone, "ownScraping": True}})}
+    assert "metricsFrom" in chart.notes({**NAMED, "prometheusRule": alone, "networkPolicy": {"from": ["10.0.0.1/32"]}})
+    assert "prometheusRule.docsUrl" in chart.notes({**NAMED, "prometheusRule": alone})
+
+
+@pytest.mark.parametrize("end", ["", "/"])
+def test_each_alert_links_the_teams_copy_of_the_manual(chart: Chart, end: str) -> None:
+    values = {**NAMED, "prometheusRule": {"enabled": True, "docsUrl": f"https://git.example.com/docs{end}"}}
+    for rule in chart.find("PrometheusRule", "countersign", values)["spec"]["groups"][0]["rules"]:
+        assert rule["annotations"]["runbook_url"] == f"https://git.example.com/docs/operations.md#{rule['alert'].lower()}"
+
+
 def test_with_it_both_processes_are_read(chart: Chart) -> None:
     for process, port in (("webhook", "https"), ("operator", "http")):
         monitor = chart.find("PodMonitor", f"countersign-{process}", {**NAMED, **AUTO})

@@ -60,7 +60,7 @@ def test_a_published_chart_sends_people_to_the_web(chart: Chart, tmp_path: Path)
     command = [chart.helm, "template", "x", tmp_path / "countersign", *values]
     shown = subprocess.run(command, capture_output=True, text=True, check=True, env={"HOME": str(tmp_path)}).stdout
     [alerts] = [made["spec"] for made in yaml.safe_load_all(shown) if made and made["kind"] == "PrometheusRule"]
-    runbooks = [rule["annotations"]["runbook"] for group in alerts["groups"] for rule in group["rules"]]
+    runbooks = [rule["annotations"][key] for group in alerts["groups"] for rule in group["rules"] for key in ("runbook", "runbook_url")]
     assert runbooks
     assert [each for each in runbooks if not each.startswith(f"{HOME}/blob/HEAD/docs/operations.md#")] == []
 

@@ -309,3 +309,39 @@ def test_how_it_is_shown():
     out = io.StringIO()
     show([Finding(State.OK, "Good."), Finding(State.CHECK, "Look:", "do it", ("one",))], Terminal(out))
     assert out.getvalue() == "OK      Good.\nCHECK   Look:\n          one\n        Remedy: do it\n"
+
+
+def test_it_does_not_vouch_for_an_agent_with_a_persons_rights():
+    unknown = {"type": "Held", "status": "Unknown", "reason": "RightsOfPeople", "message": "It has the rights of whoever logs in."}
+    findings = examine(cluster(agent(conditions=(GOOD, unknown))), NOW)
+    assert not [said for said in messages(findings, State.OK) if "no direct bypass" in said]
+    [found] = [finding for finding in findings if "whoever logs in" in finding.message]
+    assert "posture.md" in found.remedy
+
+
+def test_environments_without_protect_are_named_with_the_line_for_the_old_meaning():
+    charts = environment()
+    charts["metadata"]["labels"] = {"app.kubernetes.io/part-of": "countersign"}
+    silent = [environment("a", protectFrom="Agents"), environment("b", protect="Everything"), environment("c", mode="Audit")]
+    named = [environment(f"prod-{number}", protectFrom="Everyone") for number in range(5)]
+    [found] = [finding for finding in examine(cluster(charts, *silent, *named), NOW) if "spec.protect" in finding.message]
+    assert [line.partition(":")[0] for line in found.details] == ["default", *(f"prod-{number}" for number in range(5))]
+    assert "--set default.protect=Data" in found.details[0]
+    assert found.details[1].endswith("""prod-0 --type=merge -p '{"spec":{"protect":"Data"}}'""")
+
+
+@pytest.mark.parametrize(("allowed", "state"), [("a.io/B", State.CHECK), ("a.io/B,example.com/Team", State.OK)])
+def test_the_kinds_that_own_namespaces_are_named(allowed, state):
+    owners = [("example.com/v1", "Team"), ("example.com/v2", "Team"), ("capsule.clastix.io/v1beta2", "Tenant")]
+    owned = [each("Namespace", f"team-{n}", ownerReferences=[{"apiVersion": api, "kind": kind}]) for n, (api, kind) in enumerate(owners)]
+    pod = {"containers": [{"env": [{"name": "COUNTERSIGN_NAMESPACE_OWNERS", "value": allowed}]}]}
+    operator = each("Deployment", "countersign-operator", {"template": {"spec": pod}}, namespace="guards")
+    [found] = [finding for finding in examine(cluster(*owned, operator), NOW) if "own namespaces" in finding.message]
+    assert (found.state, found.details) == (state, ("capsule.clastix.io/Tenant: team-2", "example.com/Team: team-0, team-1"))
+    assert ("namespaceOwners={a.io/B,example.com/Team}" in found.remedy) is (state is State.CHECK)
+
+
+def test_an_owner_that_no_value_can_allow_is_not_recommended():
+    owned = each("Namespace", "team-child", ownerReferences=[{"apiVersion": "v1", "kind": "Namespace"}])
+    [found] = [finding for finding in examine(cluster(owned), NOW) if "own namespaces" in finding.message]
+    assert (found.state, "namespaceOwners=" in found.remedy) == (State.CHECK, False)

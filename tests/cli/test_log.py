@@ -3,11 +3,12 @@
 import json
 import subprocess
 import sys
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
 import pytest
 
+from countersign.__main__ import main
 from countersign.audit.record import Link
 from countersign.cli.log import log_command, verify_command
 from countersign.kube.errors import CountersignError
@@ -120,6 +121,33 @@ class TestShow:
             "2026-11-22 21:00:00  Refuse  DryRun       kiro (run by alice): DELETE persistentvolumeclaims shop/data (dry run)",
             "2026-11-22 21:00:00  Deny    Kubelet      kiro (run by alice): get /logs",
         ]
+
+    @pytest.mark.parametrize("end", [",", " ,\r", "]", "],"])
+    def test_a_line_that_was_copied_from_a_list_is_shown(self, tmp_path, capsys, end):
+        assert len(self.shown(capsys, written(tmp_path, [decided() + end, decided()]))) == 2
+        assert verify_command([written(tmp_path, [line + end for line in lines()])]) == 0
+
+    @pytest.mark.parametrize("command", [["log", "show"], ["report", "--log"]])
+    def test_records_that_are_not_whole_are_counted(self, tmp_path, capsys, command):
+        assert main([*command, written(tmp_path, [decided(), decided()[:40], decided() + "x"])]) == 0
+        assert "Left out: 2 lines that cannot be read" in capsys.readouterr().err
+
+    @pytest.mark.parametrize("time", ["2026-11-23T02:30:00.5+05:30", "2026-11-22 13:00:00-0800", "2026-11-22t21:00:00.123456789z"])
+    def test_times_are_shown_in_utc(self, tmp_path, capsys, time):
+        record = {key: value for key, value in json.loads(decided()).items() if key != "time"}
+        log = [decided(time=time), json.dumps({"timestamp": time, "jsonPayload": record})]
+        assert [line[:21] for line in self.shown(capsys, written(tmp_path, log))] == ["2026-11-22 21:00:00  "] * 2
+
+    @pytest.mark.parametrize("time", ["2026-11-22T21:00:00", "0001-01-01T00:00:00+05:00", "yesterday"])
+    def test_a_time_that_cannot_be_placed_is_marked_and_never_left_out(self, tmp_path, capsys, time):
+        [shown] = self.shown(capsys, "--since=1h", written(tmp_path, [decided(time=time)]))
+        assert shown.startswith(f"{time} (?)")
+
+    @pytest.mark.parametrize(("offset", "age", "count"), [(-8, 1, 1), (9, 3, 0)])
+    def test_since_goes_by_the_moment(self, tmp_path, capsys, offset, age, count):
+        time = datetime.now(timezone(timedelta(hours=offset))) - timedelta(hours=age)
+        line, _ = Link("webhook-a", "p1").append({"time": time.isoformat()})
+        assert len(self.shown(capsys, "--since=2h", written(tmp_path, [line]))) == count
 
     def test_a_record_that_names_a_member_twice_is_shown(self, tmp_path, capsys):
         [shown] = self.shown(capsys, written(tmp_path, ['{"decision":"Allow",' + decided()[1:]]))

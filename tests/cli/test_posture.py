@@ -67,7 +67,7 @@ def test_scripts_read_the_fields_that_they_know(tmp_path, capsys):
     report = json.loads(capsys.readouterr().out)
     assert (report["held"], report["authorizersAsked"]) == (False, False)
     codex, kiro = report["agents"]
-    assert codex == {"name": "codex", "held": True, "reason": "", "waysRound": []}
+    assert codex == {"name": "codex", "held": True, "known": True, "reason": "", "waysRound": []}
     assert (kiro["name"], kiro["held"], kiro["reason"]) == ("kiro", False, "CanWritePolicies")
     assert kiro["waysRound"][0] | {"what": "", "remedy": ""} == {
         "way": "CanWritePolicies",

@@ -102,32 +102,3 @@ def test_the_role_for_it_is_enough_for_each_step_of_the_page(cluster, short, tmp
     finally:
         cluster.api.patch(DEFAULT, {"spec": {"glass": None}})
         cluster.remove(path("reviewers", new))
-
-
-# --- the last resort: Countersign itself does not work ----------------------------------------
-
-
-@pytest.mark.nightly(reason="the last resort, when nothing else works")
-@pytest.mark.nightly(reason="with every part of Countersign gone")
-def test_the_last_resort_works_and_is_told_afterwards(cluster):
-    """With the webhook broken for good: the operator is stopped, the policy's two bindings and the webhook configuration are deleted."""
-    bindings = path("validatingadmissionpolicybindings")
-    cluster.stop_operator()
-    try:
-        cluster.stop_webhook()
-        cluster.patch("rogue", DEFAULT, announcement()).refused()  # nor does an agent break glass now
-        url = path("validatingwebhookconfigurations", "countersign")
-        refused = cluster.api_as("alice").request("DELETE", url)
-        assert "countersign-guards" in refused.message
-        for name in ("countersign-guards", "countersign-guards-2"):
-            cluster.api_as("alice").request("DELETE", f"{bindings}/{name}").passed()
-        waiting.until(lambda: cluster.api_as("alice").request("DELETE", url).ok, "without its guard it was to go")
-        # What agents never do stays refused, in process.
-        answer = cluster.patch("rogue", DEFAULT, {"spec": {"mode": "Audit"}})
-        assert "countersign-agents" in answer.message, answer.message
-    finally:
-        cluster.start_webhook()
-        cluster.start_operator()
-        cluster.wait_in_force()
-    wanted = {"validatingadmissionpolicybindings/countersign-guards", "validatingwebhookconfigurations/countersign"}
-    waiting.until(lambda: wanted <= cluster.guards(), "the operator was to put everything back")

@@ -51,7 +51,7 @@ def test_it_is_uninstalled_and_installed_again(cluster):
 
 
 def test_without_its_file_people_change_guards_by_hand(cluster):
-    """docs/breaking-glass.md, the last resort."""
+    """docs/static-manifest.md, Change the guards by hand."""
     file = cluster.paths.state / "policies" / "policies.yaml"
     text = file.read_text()
     binding = path("validatingadmissionpolicybindings", "countersign-guards")

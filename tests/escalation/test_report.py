@@ -232,3 +232,21 @@ async def test_a_new_agent_is_assessed_together_with_its_rights(cluster, monkeyp
             await asyncio.sleep(0.01)
     running.cancel()
     assert cluster.held() == ("False", "CanMintTokens")
+
+
+@pytest.mark.parametrize(
+    ("subject", "held"),
+    [
+        ({"kind": "Group", "name": "via-agent"}, ("Unknown", "RightsOfPeople")),
+        ({"kind": "User", "name": "*", "groups": ["via-agent"]}, ("Unknown", "RightsOfPeople")),
+        ({"kind": "User", "name": "erin", "extra": {"example.com/client": ["agent"]}}, ("Unknown", "RightsOfPeople")),
+        ({"kind": "Group", "name": "system:serviceaccounts:agents"}, ("True", "NoBypass")),
+    ],
+)
+def test_nobody_vouches_for_a_login_with_a_persons_rights(cluster, subject, held):
+    cluster.story.change("agentidentities", "kiro", subjects=[subject])
+    cluster.assess()
+    assert cluster.held() == held
+    cluster.granted.add("users")
+    cluster.assess(after=PERIOD)
+    assert cluster.held() == ("False", "CanImpersonate")

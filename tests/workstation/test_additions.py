@@ -122,3 +122,21 @@ def test_what_the_api_server_would_refuse_is_not_asked_about():
     cluster = FakeKubectl()
     with pytest.raises(WireError, match=r"spec\.teams\[0\]: write letters and digits"):
         add(cluster, cluster.typing("y"), [reviewer(usernames=["bob"], teams=["the team"])])
+
+
+@pytest.mark.parametrize(
+    ("exists", "said"),
+    [
+        (True, 'Warning: unknown field "spec.teams"\nerror: 1 warning received'),
+        (True, 'Warning: unknown field "spec.teams"\nError from server (Forbidden): DRY RUN'),
+        (False, 'Error from server (BadRequest): strict decoding error: unknown field "spec.teams"'),
+    ],
+)
+def test_an_older_cluster_gets_no_half_of_a_change(exists, said):
+    cluster = FakeKubectl(*[reviewer(usernames=["bob"])] * exists)
+    with (
+        patch.object(cluster, "text" if exists else "write", side_effect=KubectlError(said, said)),
+        pytest.raises(CountersignError, match=r"older Countersign, which does not know spec\.teams"),
+    ):
+        add(cluster, cluster.typing("y"), [reviewer(usernames=["bob", "robert"], teams=["sre"])])
+    assert cluster.written == []

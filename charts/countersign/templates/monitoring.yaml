@@ -1,4 +1,7 @@
-{{- if and .Values.podMonitor.enabled (not .Values.outOfCluster.url) }}
+{{- /* Without metrics, CountersignNoLeader fires for ever, and no other alert ever does. */}}
+{{- $alerts := .Values.prometheusRule }}
+{{- $labels := .Values.podMonitor.labels | default (and $alerts.enabled $alerts.labels) | default dict }}
+{{- if and (or .Values.podMonitor.enabled (and $alerts.enabled (not $alerts.ownScraping))) (not .Values.outOfCluster.url) }}
 {{- range list "webhook" "operator" }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -7,7 +10,7 @@ metadata:
   name: countersign-{{ . }}
   namespace: {{ $.Release.Namespace }}
   labels:
-    {{- merge (deepCopy ($.Values.podMonitor.labels | default dict)) (include "countersign.labels" $ | fromYaml) | toYaml | nindent 4 }}
+    {{- merge (deepCopy $labels) (include "countersign.labels" $ | fromYaml) | toYaml | nindent 4 }}
     app.kubernetes.io/component: {{ . }}
 spec:
   selector:
@@ -39,5 +42,15 @@ metadata:
   labels:
     {{- merge (deepCopy (.Values.prometheusRule.labels | default dict)) (include "countersign.labels" . | fromYaml) | toYaml | nindent 4 }}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | replace " docs/" (printf " %s" (include "countersign.manual" .)) | nindent 2 }}
+  {{- $manual := $alerts.docsUrl | default (include "countersign.manual" .) | trimSuffix "/" }}
+  {{- $spec := .Files.Get "files/alerts.yaml" | fromYaml }}
+  {{- range $spec.groups }}
+  {{- range .rules }}
+  {{- $_ := set .annotations "runbook" (print $manual (trimPrefix "docs" .annotations.runbook)) }}
+  {{- if contains "://" $manual }}
+  {{- $_ := set .annotations "runbook_url" .annotations.runbook }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+  {{- toYaml $spec | nindent 2 }}
 {{- end }}

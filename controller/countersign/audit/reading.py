@@ -1,18 +1,23 @@
 """Reads decision logs for people. `verify` in record.py checks whether a log is complete."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
-from countersign.audit.unwrapping import found_in
+from countersign.audit.unwrapping import found_in, moment_of
 from countersign.kube.document import JsonObject, canonical, items, mapping, text
 
 EVER: Final = datetime.min.replace(tzinfo=UTC)
 _CHAIN: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
 
 
-def records_in(entries: Iterable[str], since: datetime = EVER, *, held: bool = False) -> Iterator[JsonObject]:
-    """The records from `since` (UTC) on. `held`: only what was held, or would have been, and its signatures. Raises NoRecordError."""
+def records_in(
+    entries: Iterable[str], since: datetime = EVER, *, held: bool = False, torn: Callable[[int], None] | None = None
+) -> Iterator[JsonObject]:
+    """The records from `since` (UTC) on. `held`: only what was held, or would have been, and its signatures.
+
+    `torn` hears at the end how many lines could not be read, if any. Raises NoRecordError.
+    """
     earliest = since.isoformat()[:19]
 
     def skip(line: str) -> bool:
@@ -20,16 +25,22 @@ def records_in(entries: Iterable[str], since: datetime = EVER, *, held: bool = F
         if held and '"changeRequest":""' in line and '"reason":"WouldRefuse"' not in line:
             return True
         time = line.rfind('"time":"') + len('"time":"')
-        return line[time : time + 19] < earliest
+        return line[time : time + 19] < earliest and line[time + 10 : time + 11] == "T" and line[line.find('"', time) - 1] == "Z"
 
+    unread = 0
     for found in found_in(entries, skip):
-        if found.members and text(found.members, "time") >= earliest:
+        if not found.members:
+            unread += 1
+        elif since == EVER or (moment_of(text(found.members, "time")) or since) >= since:
             yield found.members
+    if unread and torn:
+        torn(unread)
 
 
 def readable(record: JsonObject) -> str:
-    """One line: when, what was decided and why, who asked, for what, and who signed."""
-    time = text(record, "time")[:19].replace("T", " ")
+    """One line: when (UTC), what was decided and why, who asked, for what, and who signed."""
+    moment = moment_of(text(record, "time"))
+    time = moment.isoformat(" ")[:19] if moment else f"{text(record, 'time')} (?)"
     if not text(record, "decision"):
         return f"{time}  {canonical({key: value for key, value in record.items() if key not in _CHAIN})}"
     reason = text(record, "fault") or text(record, "reason")

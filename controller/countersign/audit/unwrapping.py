@@ -7,10 +7,12 @@ of a CSV file. A collector may also have added members to it (Fluent Bit).
 import json
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
+from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 from countersign.kube.document import Json, Number
 from countersign.kube.errors import CountersignError
+from countersign.kube.times import rfc3339
 
 
 class NoRecordError(CountersignError):
@@ -131,6 +133,7 @@ def unwrapped(entry: str, depth: int = _DEEPEST) -> list[Found]:
         if not prefix:
             return [Found({}, text, "is not whole: its beginning is missing")] if _HASH in text else []
         text = text[prefix.end() :]
+    text = text.rstrip(", \t]" if text.startswith("{") else ", \t")  # a line from a JSON list
     try:
         value = _parse(text)
     except ValueError as error:
@@ -177,7 +180,17 @@ def _timed(value: Json) -> Json:
     payload, time = value.get("jsonPayload"), value.get("timestamp")
     if not isinstance(payload, dict) or "time" in payload or not isinstance(time, str):
         return value
-    return {**value, "jsonPayload": {**payload, "time": f"{time[:19]}.{time[20:].rstrip('Z'):0<6}Z"}}
+    moment = moment_of(time)
+    return {**value, "jsonPayload": {**payload, "time": rfc3339(moment) if moment else time}}
+
+
+def moment_of(time: str) -> datetime | None:
+    """In UTC. None if it is no time, or names no zone."""
+    try:
+        moment = datetime.fromisoformat(time.upper())
+        return moment.astimezone(UTC) if moment.tzinfo else None
+    except (ValueError, OverflowError):
+        return None
 
 
 class _Twice(dict[str, Any]):

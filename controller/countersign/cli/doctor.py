@@ -36,8 +36,9 @@ _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if nobody agreed to this, take spec.glass out of the environment default: {MANUAL}operations.md#countersignglassbroken",
     "Held": _AGAIN,
+    "RightsOfPeople": f"start it with `run`, which checks the login: {MANUAL}posture.md#logins-with-a-persons-rights",
 }
-"""Used if the operator's own sentence names no remedy."""
+"""By a condition's reason or type. Used if the operator's own sentence names no remedy."""
 _CHARTS_OWN: Final = "system-namespaces"
 """The chart creates it for kube-system and the like. With a selector in `default`, it may have none of them."""
 _REPORTED: Final = {"environment": frozenset({"InForce"}), "agent": frozenset({"InForce", "Held"})}
@@ -109,15 +110,18 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
     identities = sorted(identities, key=lambda each: bool(absent.get(text(each, "metadata", "name"))))  # an agent that exists proves more
     empty = set() if namespaces is None else _without_namespaces(environments, namespaces)
     people = _people([each for each in environments if text(each, "metadata", "name") not in empty])
+    ours = [each for each in deployments or () if text(each, "metadata", "namespace") == own_namespace]
     proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
     return [
         proof,
         *([] if proof.state is State.FAILED and people.state is State.OK else [people]),  # else nobody is held back
         *_absent(absent, accounts),
         *_operator(None if bindings is None else leases, own_namespace, now),
-        *_pods([each for each in deployments or () if text(each, "metadata", "namespace") == own_namespace], own_namespace),
+        *_pods(ours, own_namespace),
         *_conditions(environments, "environment"),
         *_empty(sorted(empty - {_CHARTS_OWN})),
+        *_without_protect(environments),
+        *_owners(namespaces or (), ours),
         *_conditions(identities, "agent"),
         *_bypasses(identities),
         *_accounts(environments),
@@ -127,8 +131,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
 
 def _people(environments: Sequence[JsonObject]) -> Finding:
     """Most coding agents use the login of the person who started them."""
-    holding = [each for each in environments if text(each, "spec", "protectFrom") != "Agents" and text(each, "spec", "mode") != "Audit"]
-    if holding:
+    if holding := _holding_people(environments):
         where = listed([text(each, "metadata", "name") for each in holding], _NAMED)
         return Finding(State.OK, f"People are held back too, and so are AI agents that use a person's login: environment {where}.")
     return Finding(
@@ -138,6 +141,47 @@ def _people(environments: Sequence[JsonObject]) -> Finding:
         "Elsewhere a touch of their own key is enough: --people-confirm. "
         f"Then give agents logins of their own: {MANUAL}install.md#whose-login-do-your-agents-use",
     )
+
+
+def _holding_people(environments: Iterable[JsonObject]) -> list[JsonObject]:
+    return [each for each in environments if text(each, "spec", "protectFrom") != "Agents" and text(each, "spec", "mode") != "Audit"]
+
+
+def _without_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
+    """Before `protect` existed, these held only data back. Newer ones look the same, so this is no problem to check."""
+    lines = []
+    for each in _holding_people(environments):
+        if not text(each, "spec", "protect"):
+            name = text(each, "metadata", "name")
+            is_charts = text(each, "metadata", "labels", "app.kubernetes.io/part-of") == "countersign"
+            patch = f"""kubectl patch protectedenvironments.{GROUP} {name} --type=merge -p '{{"spec":{{"protect":"Data"}}}}'"""
+            lines.append(f"{name}: {'upgrade the chart with --set default.protect=Data' if is_charts else patch}")
+    if lines:
+        said = "Without spec.protect, people also need signatures to delete or stop what runs. To hold back only data (needs signatures):"
+        yield Finding(State.OK, said, details=tuple(lines))
+
+
+def _owners(namespaces: Iterable[JsonObject], ours: Iterable[JsonObject]) -> Iterator[Finding]:
+    """The controllers of these kinds will create more namespaces with owners. `ours`: the Deployments, which have the chart's value."""
+    from countersign.resources.data_owners import NAMESPACE_FOUNDERS  # noqa: PLC0415  # as in `_proof`
+
+    owned: dict[str, list[str]] = {}
+    for namespace in namespaces:
+        for owner in items(namespace, "metadata", "ownerReferences"):
+            kind = f"{text(owner, 'apiVersion').rpartition('/')[0]}/{text(owner, 'kind')}".removeprefix("/")
+            owned.setdefault(kind, []).append(text(namespace, "metadata", "name"))
+    containers = [container for each in ours for container in items(each, "spec", "template", "spec", "containers")]
+    variables = {text(each, "name"): text(each, "value") for container in containers for each in items(container, "env")}
+    allowed = set(filter(None, variables.get("COUNTERSIGN_NAMESPACE_OWNERS", "").split(",")))
+    details = tuple(f"{kind}: {listed(names, _NAMED)}" for kind, names in sorted(owned.items()))
+    if others := owned.keys() - allowed - set(NAMESPACE_FOUNDERS):
+        remedy = f"{MANUAL}refused.md#owners-and-marks-of-a-namespace"
+        if listable := {kind for kind in others if "/" in kind}:
+            remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
+        said = f"While protection is in force, only allowed kinds may own new namespaces. Check {', '.join(sorted(others))}. These own namespaces:"
+        yield Finding(State.CHECK, said, remedy, details)
+    elif owned:
+        yield Finding(State.OK, "These kinds own namespaces, and may create more:", details=details)
 
 
 def _without_namespaces(environments: Iterable[JsonObject], namespaces: Iterable[JsonObject]) -> set[str]:
@@ -250,7 +294,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
             elif kind == "Held" and status == "False":
                 continue  # `_bypasses` reports this, with remedies
             else:
-                finding = Finding(State.FAILED if kind == "InForce" else State.CHECK, message, _REMEDIES.get(kind, ""))
+                remedy = _REMEDIES.get(text(condition, "reason")) or _REMEDIES.get(kind, "")
+                finding = Finding(State.FAILED if kind == "InForce" else State.CHECK, message, remedy)
             said.setdefault(finding, []).append(name)
         if text(each, "spec", "mode") == "Audit":
             audit = Finding(State.CHECK, "It is in Audit mode: it records, and refuses nothing.", f"{MANUAL}trying.md")

@@ -40,13 +40,13 @@ def log_command(arguments: Sequence[str]) -> int:
 
 def show_command(arguments: Sequence[str]) -> int:
     """Exit status 2: there is no record in it."""
-    parser = _parser("show", "Show the webhook's decision log, one decision a line.")
+    parser = _parser("show", "Show the webhook's decision log, one decision a line. Times are in UTC.")
     parser.add_argument("--since", type=ago, default=EVER, metavar="TIME", help="leave out what is older, such as 90m, 24h or 7d")
     options = parser.parse_args(arguments)
     terminal = Terminal()
 
     def show(entries: Iterable[str]) -> None:
-        for record in records_in(entries, options.since):
+        for record in records_in(entries, options.since, torn=say_torn):
             terminal.say(readable(record))
 
     try:
@@ -54,6 +54,10 @@ def show_command(arguments: Sequence[str]) -> int:
     except NoRecordError as error:
         return say(2, str(error))
     return 0
+
+
+def say_torn(lines: int) -> None:
+    say(0, f"Left out: {_count(lines, 'line')} that cannot be read. For details: {program()} log verify")
 
 
 def _parser(name: str, description: str) -> argparse.ArgumentParser:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from countersign.escalation.posture.assess import Posture, PostureTerms, assess
+from countersign.escalation.posture.assess import BORROWED, Posture, PostureTerms, assess
 from countersign.escalation.posture.rbac import Rbac
 from countersign.escalation.posture.rbac_objects import parse_binding, parse_role
 from countersign.kube.document import JsonObject, items, parse, text
@@ -116,12 +116,20 @@ def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
         }
         for each in posture.open
     ]
-    return {"name": name, "held": posture.held, "reason": posture.worst.bypass.name if posture.worst else "", "waysRound": opened}
+    return {
+        "name": name,
+        "held": posture.held,
+        "known": posture.known,
+        "reason": posture.worst.bypass.name if posture.worst else "",
+        "waysRound": opened,
+    }
 
 
 def _as_markdown(postures: Mapping[str, Posture]) -> str:
     loose = [name for name, posture in postures.items() if not posture.held]
     summary = f"**NOT HELD: {', '.join(loose)}**" if loose else "No agent has a direct bypass."
+    if not loose and (unknown := [name for name, posture in postures.items() if not posture.known]):
+        summary = f"**UNKNOWN: {', '.join(unknown)}**"
     if not postures:
         summary = "No agent is registered, so no agent is held back."
     lines = [
@@ -131,7 +139,9 @@ def _as_markdown(postures: Mapping[str, Posture]) -> str:
     ]
     for name, posture in postures.items():
         lines += ["", f"## {name}", "", *(f"- {each.sentence}" for each in posture.open)]
-        if not posture.open:
+        if not posture.known:
+            lines.append(f"- {BORROWED}")
+        elif not posture.open:
             lines.append("Its rights leave no known bypass open.")
     return "\n".join(lines) + "\n"
 

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from countersign.audit.reading import EVER, records_in
 from countersign.audit.unwrapping import NoRecordError
-from countersign.cli.log import read_log, say
+from countersign.cli.log import read_log, say, say_torn
 from countersign.decision.identify import names_a_machine
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, mapping, text
@@ -114,7 +114,7 @@ def report_command(arguments: Sequence[str]) -> int:
     terminal, notes = Terminal(), list[str]()
     if options.log:
         try:
-            cases = read_log(options.log, lambda entries: cases_in_log(records_in(entries, held=True), options.since))
+            cases = read_log(options.log, lambda entries: cases_in_log(records_in(entries, held=True, torn=say_torn), options.since))
         except NoRecordError as error:
             return say(2, str(error))
     else:

@@ -22,6 +22,7 @@ from countersign.workstation.agent_login import Login, kubeconfig_with_token, pr
 from countersign.workstation.agent_setup import agent_documents
 from countersign.workstation.agent_token import LIFETIME, account_in, identity_of, not_yours
 from countersign.workstation.arguments import ask_for_dashes, command_parser, contexts_of, divided, kubectl_of
+from countersign.workstation.impersonation import why_not_held
 from countersign.workstation.kubectl import Cluster, KubectlError
 from countersign.workstation.program_name import program
 from countersign.workstation.resource_names import agent_name
@@ -151,6 +152,8 @@ def _log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterato
     username = own.add(cluster, identity, namespace)
     how = "not as you" if account_in(identity) else "known as an agent, with the rights of that login"
     yield bold(f"{agent} runs as {username}, {how}.")
+    if warning := why_not_held(cluster, identity, namespace):
+        yield yellow(warning)
     if not _is_sponsor(cluster, identity):
         yield yellow(
             f"Its sponsor is {' and '.join(items(identity, 'spec', 'sponsors'))}, not you: Countersign treats its requests as theirs."

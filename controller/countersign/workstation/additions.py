@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import re
 from collections.abc import Mapping, Sequence
 from difflib import unified_diff
 from functools import partial
@@ -9,7 +10,7 @@ from typing import Any, Final
 
 from countersign.kube.document import Json, JsonObject, text
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import API_VERSION
+from countersign.resources.names import API_VERSION, MANUAL
 from countersign.workstation.accounts import warn_of_absent_accounts
 from countersign.workstation.arguments import kubectl_of
 from countersign.workstation.current_context import current_context
@@ -63,6 +64,7 @@ def add(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject], *
     terminal.say(to_yaml(new))
     for change, old in zip(merged, live, strict=True):
         if change and old:
+            _try_change(cluster, change)
             terminal.say(f"{text(change, 'kind')} {text(change, 'metadata', 'name')} exists. This changes:")
             _say_difference(terminal, {key: old.get(key) for key in change if key != "metadata"}, change)
     created = [
@@ -79,12 +81,39 @@ def add(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject], *
         if change and old:
             _change(cluster, change, old)
         elif change:
-            cluster.write("create", change)  # `apply` would add an annotation with all of it again, also to what reviewers sign
+            _create(cluster, change)
         if kind in _IN_FORCE:
             _wait_until_in_force(cluster, document)
         if change:
             terminal.say(green(f"{kind} {name}"), " is in force." if kind in _IN_FORCE else " is written.")
     return 0
+
+
+def _create(cluster: Cluster, document: JsonObject) -> None:
+    try:
+        cluster.write("create", document)
+    except KubectlError as error:
+        _stop_at_unknown_fields(document, error)
+        raise
+
+
+def _try_change(cluster: Cluster, document: JsonObject) -> None:
+    """Raises CountersignError if the API server would drop a field. For a patch it only warns of that, and stores the rest."""
+    if document["apiVersion"] != API_VERSION:
+        return
+    name, patch = text(document, "metadata", "name"), json.dumps({"spec": document["spec"]})
+    try:
+        cluster.text("patch", _resource(document), name, "--type=merge", f"--patch={patch}", "--dry-run=server", "--warnings-as-errors")
+    except KubectlError as error:
+        _stop_at_unknown_fields(document, error)  # the real request reports all else
+
+
+def _stop_at_unknown_fields(document: JsonObject, error: KubectlError) -> None:
+    if fields := re.findall(r'unknown field "(spec\.[^"]+)"', error.answer):
+        raise CountersignError(
+            f"This cluster has an older Countersign, which does not know {', '.join(fields)}. "
+            f"{document['kind']} {text(document, 'metadata', 'name')} was not written. Upgrade the cluster first: {MANUAL}upgrade.md"
+        ) from None
 
 
 def _wait_until_in_force(cluster: Cluster, document: JsonObject) -> None:

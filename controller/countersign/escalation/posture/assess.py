@@ -13,6 +13,7 @@ from countersign.resources.profile import Profile
 from countersign.resources.types import AgentIdentity, Subject, SubjectKind
 
 _ACCOUNTS_OF: Final = "system:serviceaccounts:"
+BORROWED: Final = "It has the rights of whoever logs in. If that person may impersonate others, it can bypass Countersign."
 _NAMED: Final = 3  # names that one sentence lists
 _READABLE: Final = frozenset({"", "log", "scale", "status"})  # subresources
 # An agent may send requests without credentials. So it has the rights of anonymous users too.
@@ -62,9 +63,15 @@ class OpenBypass:
 
 @dataclass(frozen=True, slots=True)
 class Posture:
-    """`open`: the gravest first."""
+    """`open`: the gravest first. `borrowed`: the agent also has the rights of people, whose groups only their logins show."""
 
     open: tuple[OpenBypass, ...]
+    borrowed: bool = False
+
+    @property
+    def known(self) -> bool:
+        """Whether `held` is certain."""
+        return not (self.borrowed and self.held)
 
     @property
     def worst(self) -> OpenBypass | None:
@@ -85,7 +92,14 @@ def assess(identity: AgentIdentity, rbac: Rbac, terms: PostureTerms, answers: Ma
         for bypass in BYPASSES
         if not terms.refuse(bypass, identity.meta.name)
     )
-    return Posture(tuple(opening for opening in found if opening is not None))
+    borrowed = identity.sponsor_from_username or any(map(_marks_people, identity.subjects))
+    return Posture(tuple(opening for opening in found if opening is not None), borrowed)
+
+
+def _marks_people(subject: Subject) -> bool:
+    if subject.kind is SubjectKind.GROUP:
+        return not subject.name.startswith(_ACCOUNTS_OF)
+    return subject.kind is SubjectKind.USER and bool(subject.groups or subject.extra)
 
 
 def questions(posture: Posture) -> tuple[RbacRequest, ...]:

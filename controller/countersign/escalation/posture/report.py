@@ -15,7 +15,7 @@ from countersign.alerts.messages import Condition, Notice, Notices, Report, Stat
 from countersign.cluster_state.views import State
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.escalation.posture.assess import Posture, PostureTerms, assess, bearers, questions
+from countersign.escalation.posture.assess import BORROWED, Posture, PostureTerms, assess, bearers, questions
 from countersign.escalation.posture.rbac import Binding, PolicyRule, Rbac, RbacRequest, RoleRef
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.document import JsonObject, items, text
@@ -55,7 +55,7 @@ class Authorizers(Protocol):
 
 class PostureMeter(Protocol):
     def postures(self, held: Mapping[str, bool]) -> None:
-        """Whether each agent is held. Agents that are missing here are gone."""
+        """Whether each agent is held. Agents that are missing here are gone, or their rights are unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,19 +124,19 @@ class Postures:
             await self._tell_unknown(identities)
             return
         terms = self._terms(snapshot)
-        found: dict[str, bool] = {}
+        found: dict[str, Posture] = {}
         self._said.clear()
         self._room = _AGAIN
         for identity in sorted(identities, key=self._last_asked):
             posture = await self._posture(identity, rbac, terms)
-            found[identity.meta.name] = posture.held
+            found[identity.meta.name] = posture
             if posture is not self._shown.get(identity.meta.name) and await self._tell(identity, posture):
                 self._shown[identity.meta.name] = posture
         for known in (self._asked, self._shown):
             for name in known.keys() - found.keys():
                 del known[name]
         self._assessed = {key: value for key, value in self._assessed.items() if key[0] in found}
-        self._told.meter.postures(found)
+        self._told.meter.postures({name: posture.held for name, posture in found.items() if posture.known})
 
     def _last_asked(self, identity: AgentIdentity) -> float:
         asked = self._asked.get(identity.meta.name)
@@ -228,6 +228,8 @@ class Postures:
 def held(posture: Posture) -> Condition:
     if posture.worst is not None:
         return Condition("Held", holds=False, reason=posture.worst.bypass.name, message=posture.worst.sentence[:_LONGEST])
+    if not posture.known:
+        return Condition("Held", holds=None, reason="RightsOfPeople", message=BORROWED)
     if posture.open:
         names = ", ".join(opening.bypass.name for opening in posture.open)
         message = f"No direct bypass is open. Indirect ones are: {names} (status.bypasses)."

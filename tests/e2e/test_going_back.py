@@ -1,0 +1,50 @@
+"""Between two versions: the lines of docs/upgrade.md before a rollback, and a plugin that knows more fields than the cluster."""
+
+import io
+import shlex
+
+import pytest
+
+from countersign.kube.errors import CountersignError
+from countersign.workstation import additions
+from countersign.workstation.kubectl import Kubectl
+from countersign.workstation.terminal import Terminal
+from tests.controlplane.api import path
+from tests.controlplane.chart import CHART
+from tests.controlplane.objects import ENVIRONMENTS, environment, unique
+from tests.e2e import _life
+from tests.support.authenticator import SoftwareAuthenticator
+
+
+def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, monkeypatch):
+    monkeypatch.setenv("PATH", str(cluster.paths.bin), prepend=":")
+    monkeypatch.setattr(additions, "_check", lambda _: None)  # as a later plugin, which knows the field
+    name, kubectl = unique("older"), Kubectl([f"--kubeconfig={cluster.paths.user('alice')}"])
+
+    def refused():
+        with pytest.raises(CountersignError, match=r"older Countersign, which does not know spec\.later"):
+            additions.add(kubectl, Terminal(io.StringIO()), [environment(name, name, "Agents", later=True, keepDeleted="200h")], yes=True)
+
+    refused()
+    with cluster.api.kept(ENVIRONMENTS, environment(name, name, "Agents")):
+        refused()
+        assert "keepDeleted" not in cluster.api.get(f"{ENVIRONMENTS}/{name}")["spec"]
+
+
+@pytest.mark.local_only(reason="changes all settings of a control plane of its own")
+@pytest.mark.nightly(reason="the page on going back")
+def test_helm_names_earlier_environments_and_one_person_removes_newer_fields(tmp_path):
+    with _life.bare_cluster(tmp_path / "cluster") as own:
+        _life.install(own)
+        keys = {"spec": {"confirmingKeys": [{"name": "touch", "publicKey": SoftwareAuthenticator().public_key.strip()}]}}
+        own.signed_for(lambda: own.patch("alice", path("reviewers", "alice"), keys)).passed()
+        newer = {"protect": "Data", "peopleConfirm": True, "keepDeleted": "24h"}
+        own.api.create(ENVIRONMENTS, environment("prod", "prod", "People", **newer))
+        own.api.create(ENVIRONMENTS, environment("earlier", "earlier", "People"))
+        notes = _life.release(own, "alice", "upgrade", CHART, "--reuse-values").stdout
+        [line] = [shlex.split(each) for each in notes.splitlines() if "kubectl patch" in each]
+        assert "earlier" in line
+        assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
+        _life.typed(own, "alice", "docs/upgrade.md", section="Going back")
+        assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
+        assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()

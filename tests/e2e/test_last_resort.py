@@ -1,0 +1,47 @@
+"""The last resort of docs/breaking-glass.md as somebody on call types it, with people held back and no webhook."""
+
+import pytest
+
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.chart import CHART, NAMESPACE
+from tests.e2e import _life
+
+pytestmark = pytest.mark.local_only(reason="takes all guards away from a control plane of its own")
+SELDOM = pytest.mark.nightly(reason="the last resort under other settings")
+
+
+@pytest.mark.parametrize(
+    ("level", "beside"),
+    [("People", ""), pytest.param("Everyone", "operator", marks=SELDOM), pytest.param("Agents", "static manifest", marks=SELDOM)],
+)
+def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(tmp_path, level, beside):
+    with _life.bare_cluster(tmp_path / "cluster") as own:
+        _life.install(own)
+        if beside == "static manifest":
+            own.add_static_manifest()
+        own.kubectl("admin", "-n", NAMESPACE, "create", "deployment", "countersign-operator", "--image=none").check_returncode()
+        stuck, held = own.namespace("stuck"), "kiro" if level == "Agents" else "alice"
+        upgrade = ("upgrade", CHART, "--reuse-values", "--set", f"default.protectFrom={level}")
+        _life.release(own, "alice", *upgrade).check_returncode()
+
+        def break_glass():
+            waiting.until(lambda: own.delete_namespace(held, stuck, dry_run=True).would_wait, "the deletion was to wait")
+            own.stop_webhook()
+            if beside != "operator":
+                own.stop_operator()
+            assert "failed calling webhook" in own.delete_namespace(held, stuck).message
+            own.delete("rogue", path("clusterroles", "countersign-operator")).refused()
+            _life.typed(own, "alice", "docs/breaking-glass.md", section="2. The last resort")
+            waiting.until(lambda: not own.guards(), "the guards were to go", timeout=60)
+            waiting.allowed(lambda: own.delete_namespace(held, stuck, dry_run=True), "the deletion")
+
+        break_glass()
+        if beside == "operator":
+            _life.release(own, "alice", *upgrade).check_returncode()
+            own.start_webhook()
+            own.wait_in_force()
+            break_glass()
+        own.kubectl("alice", "-n", NAMESPACE, "delete", "deployment", "countersign-operator").check_returncode()
+        done = _life.release(own, "alice", "uninstall")
+        assert done.returncode == 0, done.stderr
