@@ -83,6 +83,13 @@ _ROWS: Final = (
 )
 DATA_OWNERS: Final[Mapping[GroupResource, DataOwner]] = {row.resource: row for row in _ROWS}
 
+
+def data_of(kind: GroupResource, name: str) -> str:
+    """What goes with an object of one of these kinds, for people."""
+    thing = f"{DATA_OWNERS[kind].words} {name}"
+    return f"all that {thing} has deployed, with its data" if kind in DEPLOYERS else thing
+
+
 NAMESPACE_FOUNDERS: Final = (
     "capsule.clastix.io/Tenant",
     "core.gardener.cloud/Project",
