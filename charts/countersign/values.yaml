@@ -183,6 +183,10 @@ prometheusRule:
   enabled: false
   # By which your Prometheus finds it.
   labels: {}
+  # The alerts bring the PodMonitors with them, unless you scrape both processes yourself.
+  ownScraping: false
+  # The web address of your copy of docs/, for each alert's runbook_url. A released chart knows its own.
+  docsUrl: ""
 
 # The ProtectedEnvironment `default`. Other environments can only add to it.
 default:

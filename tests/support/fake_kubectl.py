@@ -84,6 +84,8 @@ class FakeKubectl:
     def text(self, *arguments: str) -> str:
         if arguments not in self.answers and arguments[0] == "wait":
             return "condition met"
+        if arguments not in self.answers and arguments[0] == "patch" and "--dry-run=server" in arguments:
+            return "patched"
         if arguments not in self.answers:
             raise AssertionError(f"kubectl {' '.join(arguments)}: the fake has no answer")
         return str(self._answer(arguments))

@@ -7,7 +7,7 @@ from countersign.cluster_state.makers import roots
 from countersign.decision.keeping import UNKEPT
 from countersign.kube.api import Api
 from countersign.kube.document import items, mapping, text
-from countersign.resources.data_owners import DATA_OWNERS
+from countersign.resources.data_owners import data_of
 from countersign.resources.guarded_kinds import DEFINITIONS, NAMESPACES, fixed_losses
 from countersign.resources.kept import RETAIN, Volume
 from countersign.resources.quantity import bytes_in
@@ -50,7 +50,7 @@ def balancers(losses: Iterable[str]) -> list[str]:
 async def unkept(api: Api, volumes: Mapping[str, Volume], target: Target) -> tuple[str, ...]:
     """The data of a target that cannot be kept, by name. Raises ApiError."""
     if target.kind in UNKEPT:
-        return (f"{DATA_OWNERS[target.kind].words} {target.name}",)
+        return (data_of(target.kind, target.name),)
     if target.kind == _VOLUME:
         volume = volumes.get(target.name)
         return () if volume is None or volume.policy == RETAIN else (f"volume {target.name}",)
@@ -63,7 +63,7 @@ async def unkept(api: Api, volumes: Mapping[str, Volume], target: Target) -> tup
     for kind in sorted(UNKEPT & served.keys(), key=str):
         path = f"{served[kind]}/namespaces/{target.name}/{kind.resource}"
         page = await api.get(path, query={"limit": str(_MOST_NAMED)}, accept=_METADATA)
-        found += [f"{DATA_OWNERS[kind].words} {text(each, 'metadata', 'name')}" for each in items(page, "items")]
+        found += [data_of(kind, text(each, "metadata", "name")) for each in items(page, "items")]
         if more := mapping(page, "metadata").get("remainingItemCount"):
             found.append(f"and {more} more {kind.resource}")
     return tuple(found)
