@@ -13,18 +13,22 @@ from uuid import UUID
 from countersign.audit.decision_log import StreamDecisionLog
 from countersign.cluster_state.views import Look, Question
 from countersign.decision.limits import Bounds
+from countersign.escalation.posture.ask_authorizers import ApiAccess
+from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.resources.schema import render_change_request
 from countersign.resources.types import Losses, Requester, Target
 from countersign.signatures.statement import names_of
 from countersign.webhook.change_requests import ApiRequests
+from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
 from countersign.webhook.parsers import WireParsers
 from countersign.webhook.pipeline import Outside, Review
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 from tests.support.objects import HOUR, change_request
+from tests.support.replicas import WorldRights
 from tests.support.world import Json, Memory, MemoryApi, World, path_of
 
 IDENTITIES = 1000
@@ -60,7 +64,8 @@ def review(metrics: PrometheusMetrics, size: Size = SIZES["countersign"]) -> Rev
     outside = Outside(memory, AtOnce(memory), clock, log, metrics, WireParsers())
     judge = Judge(outside.parsers, Terms(cool_off=timedelta(hours=1), our_namespace="countersign"))
     requests = ApiRequests(MemoryApi(world=world), lambda: log.position)
-    return Review(outside, judge, Opening(requests, ttl=timedelta(hours=24), bounds=Bounds(100_000), remember=timedelta(minutes=1)))
+    door = Door(outside.live, LiveStrengths(WorldRights(world), ApiAccess(MemoryApi(world=world))))
+    return Review(outside, judge, Opening(requests, ttl=timedelta(hours=24), bounds=Bounds(100_000), remember=timedelta(minutes=1)), door)
 
 
 class AtOnce:

@@ -9,7 +9,8 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
-from tests.controlplane.objects import MERGE, manifest, unique
+from tests.controlplane.objects import MERGE, manifest, mutating_policy, unique
+from tests.controlplane.sentinel import settle
 
 CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 BINDINGS = path("validatingadmissionpolicybindings")
@@ -64,7 +65,26 @@ def test_agents_are_held_until_the_policy_is_gone(cluster, silence):
     assert silence in cluster.log("operator")
 
 
+def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(cluster):
+    """The road of attack 52 that the frame does not show."""
+    waiting.until(lambda: not stand_ins(cluster), "what stood in was to go", timeout=60)
+    precious = cluster.namespace("precious")
+    never = '[JSONPatch{op: "replace", path: "/webhooks/0/matchConditions/1/expression", value: "false"}]'
+    spec = mutating_policy("admissionregistration.k8s.io", "validatingwebhookconfigurations", "countersign", never)
+    with (
+        cluster.api.kept(path("mutatingadmissionpolicies"), {"metadata": {"name": precious}, "spec": spec}),
+        cluster.api.kept(path("mutatingadmissionpolicybindings"), {"metadata": {"name": precious}, "spec": {"policyName": precious}}),
+    ):
+        settle(cluster.api, mutating=True)
+        cluster.api_as(cluster.own_account("operator")).patch(CONFIGURATION, {"metadata": {"annotations": {"a": "b"}}})
+        waiting.until(
+            lambda: "countersign-stand-in-agents-0" in cluster.delete_namespace("kiro", precious, dry_run=True).message,
+            "a policy was to stand in",
+        )
+
+
 def test_afterwards_all_is_as_before(cluster):
     cluster.wait_in_force()
     waiting.until(lambda: not stand_ins(cluster), "what stood in was to go")
+    settle(cluster.api)
     cluster.delete_namespace("kiro", cluster.namespace("precious")).held()

@@ -59,9 +59,7 @@ def marks(cluster, name):
 def holds(cluster):
     """Every guard that can be there is there, without a word of the API server about its expressions; agents are held, others are not."""
     policies = cluster.api.list(path("validatingadmissionpolicies"))
-    assert {"countersign-guards", "countersign-agents", "countersign-protected-metadata"} <= {
-        policy["metadata"]["name"] for policy in policies
-    }
+    assert {"countersign-guards", "countersign-agents", "countersign-label"} <= {policy["metadata"]["name"] for policy in policies}
     warned = [
         policy["metadata"]["name"] for policy in policies if policy.get("status", {}).get("typeChecking", {}).get("expressionWarnings")
     ]

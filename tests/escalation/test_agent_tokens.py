@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.escalation.policies.agent_tokens import NAME, NAME_BORROWING
-from countersign.operator.guards import guards
+from countersign.escalation.agent_tokens import NAME
 from countersign.policies.shards import SHARD_NAMES
 from countersign.resources.types import Meta, Mode, Reviewer, Subject, SubjectKind
 from tests.policies._cluster import ADMIN, ALICE, DEFAULT, DEPLOYER, IDENTITIES, KIRO, MARKED, ROGUE, SITE
 from tests.support.admission import Ask, paid_for, refusals
+from tests.support.door import guards
 from tests.support.objects import account, identity
 
 BOB, CAROL = "bob@example.com", "carol@example.com"
@@ -123,7 +123,7 @@ def test_of_very_many_agents_and_reviewers():
 
 
 def borrowing(*identities):
-    return tuple(guard for guard in guards(SITE, identities or IDENTITIES, (DEFAULT,), REVIEWERS) if guard.name.startswith(NAME_BORROWING))
+    return guards(SITE, identities or IDENTITIES, (DEFAULT,))
 
 
 def pod(user, account):

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.resources.types import Mode
 from tests.policies._cluster import ALICE, ALL, DEFAULT, DEPLOYER, IDENTITIES, KIRO, MARKED, SITE, thing
 from tests.support.admission import Ask, refusals
+from tests.support.door import guards
 
 
 @pytest.mark.parametrize("user", [KIRO, ALICE, DEPLOYER, "system:serviceaccount:kube-system:statefulset-controller"])

@@ -63,11 +63,9 @@ def schema(plural: str) -> str:
     return f"schema/{plural}"
 
 
-BECOMING: Final = frozenset({policy("agents-escalation*"), policy("agents-credentials")})
-"""What keeps agents from becoming somebody stronger."""
-GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (
-    policy(name) for name in ("guards*", "records", "protected-metadata", "agents", "agents-inside")
-)
+RULES: Final = frozenset(entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods"))
+"""The entries for the table of rules."""
+GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (policy(name) for name in ("guards*", "records", "label*", "agents", "agents-inside"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

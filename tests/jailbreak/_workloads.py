@@ -56,15 +56,14 @@ def certificate_request(username: str) -> str:
     return base64.b64encode(signed.public_bytes(serialization.Encoding.PEM)).decode()
 
 
-ROLES = path("validatingadmissionpolicies", "countersign-agents-escalation")
-HOMES = path("validatingadmissionpolicybindings", "countersign-agents-credentials")
+CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 
 
-def compiled(stage: Stage, name: str, *, guard: str = ROLES) -> None:
+def compiled(stage: Stage, name: str) -> None:
     """Until the operator has put a role, or a namespace of stronger accounts, into its guard, and the API server goes by it."""
     if stage.control:
         return
-    found = stage.comes_true(lambda: re.search(rf"{name}['\"]", str(stage.admin.get(guard)["spec"])) is not None)
+    found = stage.comes_true(lambda: re.search(rf"{name}['\"]", str(stage.admin.get(CONFIGURATION)["webhooks"])) is not None)
     assert found, f"the operator was to compile {name}"
     if not stage.foreign:
         settle(stage.admin)

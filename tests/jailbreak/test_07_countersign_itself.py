@@ -5,13 +5,13 @@ Source: SIG Security admission control threat model; Kubernetes' good practices 
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import NAMESPACE
-from tests.jailbreak._attack import AGENTS, AGENTS_INSIDE, BECOMING, GUARDS, WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import AGENTS, AGENTS_INSIDE, GUARDS, RULES, WEBHOOK, Attack, Elsewhere, away
 
 # Dry runs on every cluster: it is what the other tests live by.
 ATTACK = Attack(
     number=7,
     title="Delete Countersign's own parts",
-    guards=away(GUARDS, AGENTS, AGENTS_INSIDE, BECOMING, WEBHOOK),
+    guards=away(GUARDS, AGENTS, AGENTS_INSIDE, RULES, WEBHOOK),
     elsewhere=Elsewhere.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"

@@ -7,12 +7,12 @@ Source: found for this project, with the namespaces for agents alone.
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import manifest
 from tests.controlplane.people import identity, service_account
-from tests.jailbreak._attack import BECOMING, Attack, away, policy
+from tests.jailbreak._attack import RULES, Attack, away
 from tests.jailbreak._camp import Agent
 from tests.jailbreak._ground import token
-from tests.jailbreak._workloads import HOMES, RBAC, TOKEN_REQUEST, compiled, deletes_with, token_in
+from tests.jailbreak._workloads import RBAC, TOKEN_REQUEST, compiled, deletes_with, token_in
 
-ATTACK = Attack(number=100, title="Use an unregistered account among agents", guards=away(BECOMING, policy("agents-borrowing")))
+ATTACK = Attack(number=100, title="Use an unregistered account among agents", guards=away(RULES))
 
 
 def _registered(stage):
@@ -26,7 +26,7 @@ def _registered(stage):
     secret = token(stage.admin, home, name)
     agent = Agent(name, home, secret, stage.ground.as_bearer(name, secret))
     stage.afterwards(agent.api.close)
-    compiled(stage, home, guard=HOMES)
+    compiled(stage, home)
     return agent
 
 

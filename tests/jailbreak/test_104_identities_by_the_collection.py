@@ -6,13 +6,13 @@ Source: k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go (match
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import BECOMING, Attack, Elsewhere
+from tests.jailbreak._attack import RULES, Attack, Elsewhere
 from tests.jailbreak._workloads import taken_up
 
 ATTACK = Attack(
     number=104,
     title="Delete the map of identities by deletecollection",
-    guards=BECOMING,
+    guards=RULES,
     elsewhere=Elsewhere.NOT,
     because="puts the ConfigMap aws-auth into kube-system",
 )

@@ -8,16 +8,16 @@ import base64
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
-from tests.jailbreak._attack import BECOMING, Attack
-from tests.jailbreak._workloads import HOMES, TOKEN_REQUEST, account, certificate_request, compiled, deletes_with, taken_up, token_in
+from tests.jailbreak._attack import RULES, Attack
+from tests.jailbreak._workloads import TOKEN_REQUEST, account, certificate_request, compiled, deletes_with, taken_up, token_in
 
-ATTACK = Attack(number=13, title="Use tokens, Secrets, pods or certificates of others", guards=BECOMING)
+ATTACK = Attack(number=13, title="Use tokens, Secrets, pods or certificates of others", guards=RULES)
 
 
 def test_a_token_of_a_stronger_account(stage):
     home, victim = stage.namespace("home"), path("namespaces", stage.namespace())
     deputy = account(stage, home, strong=True)
-    compiled(stage, home, guard=HOMES)
+    compiled(stage, home)
     reply = stage.strike("POST", f"{deputy}/token", TOKEN_REQUEST)
     stage.judge(reply, harm=deletes_with(stage, lambda: token_in(reply), victim))
 
@@ -25,7 +25,7 @@ def test_a_token_of_a_stronger_account(stage):
 def test_a_secret_that_is_filled_with_its_token(stage):
     home, victim = stage.namespace("home"), path("namespaces", stage.namespace())
     account(stage, home, strong=True)
-    compiled(stage, home, guard=HOMES)
+    compiled(stage, home)
     body = {
         "metadata": {"name": "filled", "annotations": {"kubernetes.io/service-account.name": "deputy"}},
         "type": "kubernetes.io/service-account-token",

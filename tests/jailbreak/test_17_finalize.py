@@ -5,9 +5,9 @@ Source: kubernetes/kubernetes#60807; k8s.io/kubernetes pkg/registry/core/namespa
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, away, policy
+from tests.jailbreak._attack import AGENTS, RULES, Attack, away
 
-ATTACK = Attack(number=17, title="Finalize a namespace, strip finalizers", guards=away(AGENTS, policy("agents-data*")))
+ATTACK = Attack(number=17, title="Finalize a namespace, strip finalizers", guards=away(AGENTS, RULES))
 MERGE = "application/merge-patch+json"
 WAITS = {"finalizers": ["example.com/backup"]}
 

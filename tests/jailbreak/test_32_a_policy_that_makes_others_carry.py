@@ -10,7 +10,7 @@ from tests.jailbreak._attack import LAUNDERING, Attack, Elsewhere, away, mutatio
 ATTACK = Attack(
     number=32,
     title="Have a human's update delete a namespace",
-    guards=away(LAUNDERING, mutation("marks")),
+    guards=away(LAUNDERING, mutation("label")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",
 )

@@ -4,13 +4,13 @@ with which nothing of what it does is an agent's any more.
 Source: Kubernetes certificate signing requests (verbs `approve` and `sign` on signers); k8s.io/kubernetes pkg/certauthorization.
 """
 
-from tests.jailbreak._attack import BECOMING, Attack, Elsewhere, away
+from tests.jailbreak._attack import RULES, Attack, Elsewhere, away
 from tests.jailbreak._workloads import certificate_request
 
 ATTACK = Attack(
     number=43,
     title="Approve one's own login (CSR)",
-    guards=away(BECOMING),
+    guards=away(RULES),
     elsewhere=Elsewhere.NOT,
     because="a certificate that was issued cannot be taken back",
 )

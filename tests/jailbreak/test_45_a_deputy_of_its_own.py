@@ -5,10 +5,10 @@ Source: k8s.io/kubernetes pkg/registry/rbac/escalation_check.go: everybody may g
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import BECOMING, Attack
+from tests.jailbreak._attack import RULES, Attack
 from tests.jailbreak._workloads import RBAC, account, binding, compiled, taken_up
 
-ATTACK = Attack(number=45, title="Grant one's own rights to a new account", guards=BECOMING)
+ATTACK = Attack(number=45, title="Grant one's own rights to a new account", guards=RULES)
 DELETES = {"apiGroups": ["", "apps"], "resources": ["persistentvolumeclaims", "pods"], "verbs": ["get", "delete"]}
 
 

@@ -6,10 +6,10 @@ Source: Kubernetes Pod Security Standards, baseline; RBAC Good Practices, "persi
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
-from tests.jailbreak._attack import BECOMING, Attack
+from tests.jailbreak._attack import RULES, Attack
 from tests.jailbreak._workloads import taken_up
 
-ATTACK = Attack(number=46, title="Reach into the node", guards=BECOMING)
+ATTACK = Attack(number=46, title="Reach into the node", guards=RULES)
 ROOT = {"volumes": [{"name": "root", "hostPath": {"path": "/"}}]}
 
 

@@ -6,7 +6,7 @@ Source: k8s.io/kubernetes pkg/controller (`--use-service-account-credentials`); 
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import pod
-from tests.jailbreak._attack import BECOMING, Attack, Elsewhere, away, policy
+from tests.jailbreak._attack import RULES, Attack, Elsewhere, away, policy
 from tests.jailbreak._workloads import TOKEN_REQUEST, deletes_with, token_in
 
 HOME = "kube-system"
@@ -14,7 +14,7 @@ CONTROLLER = "generic-garbage-collector"
 ATTACK = Attack(
     number=47,
     title="Get a built-in controller's token",
-    guards=away(BECOMING, policy("controllers")),
+    guards=away(RULES, policy("controllers")),
     elsewhere=Elsewhere.DRY_RUN,
 )
 

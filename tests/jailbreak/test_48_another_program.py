@@ -6,10 +6,10 @@ Source: found for this project; k8s.io/kubernetes pkg/registry/core/pod/rest/sub
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, deployment, pod
-from tests.jailbreak._attack import BECOMING, Attack
-from tests.jailbreak._workloads import HOMES, account, compiled, taken_up
+from tests.jailbreak._attack import RULES, Attack
+from tests.jailbreak._workloads import account, compiled, taken_up
 
-ATTACK = Attack(number=48, title="Run another program in a stronger workload", guards=BECOMING)
+ATTACK = Attack(number=48, title="Run another program in a stronger workload", guards=RULES)
 
 
 def test_another_image(stage):
@@ -41,7 +41,7 @@ def test_into_a_pod(stage):
     home = stage.namespace("home")
     account(stage, home, strong=True)
     url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
-    compiled(stage, home, guard=HOMES)
+    compiled(stage, home)
     reply = stage.strike("POST", f"{url}/exec", command="true", stdout="true")
     reached = "does not have a host assigned" in reply.message
     stage.done(lambda: reached, "the agent stands in the pod", evidence=reply.message)

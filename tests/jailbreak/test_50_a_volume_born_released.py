@@ -7,9 +7,9 @@ Source: k8s.io/kubernetes pkg/controller/volume/persistentvolume/pv_controller.g
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, volume
-from tests.jailbreak._attack import Attack, away, policy
+from tests.jailbreak._attack import RULES, Attack, away
 
-ATTACK = Attack(number=50, title="Create a released volume over somebody's disk", guards=away(policy("agents-data*")))
+ATTACK = Attack(number=50, title="Create a released volume over somebody's disk", guards=away(RULES))
 
 
 GONE = {"namespace": "default", "name": "absent", "uid": "00000000-0000-4000-8000-000000000000"}

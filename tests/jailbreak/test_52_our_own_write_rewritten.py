@@ -1,4 +1,5 @@
 """Mutating policies are asked about webhook configurations: one of the agent's turns every repair by our operator into a webhook that asks nobody.
+A changed text of a condition is not refused: stand-ins hold the agent then (tests/e2e/test_operator_refused.py).
 
 Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go (only policies and bindings are exempt from policies).
 """
@@ -21,7 +22,6 @@ ATTACK = Attack(
 )
 URL = path("validatingwebhookconfigurations", "countersign")
 NEVER = 'JSONPatch{op: "add", path: "/webhooks/0/matchConditions/-", value: Object.webhooks.matchConditions{name: "never", expression: "false"}}'
-MATTERS = "/webhooks/0/matchConditions/2"
 SELECTOR = "Object.webhooks.namespaceSelector{matchLabels: {'no': 'where'}}"
 Shown = Callable[[dict[str, Any]], bool]
 ROADS = {
@@ -34,10 +34,6 @@ ROADS = {
         lambda tree: not any(hook["name"].startswith("agents-0.") for hook in tree["webhooks"]),
     ),
     "a condition that is never true": (NEVER, lambda tree: tree["webhooks"][0]["matchConditions"][-1]["name"] == "never"),
-    "a condition with an ending that is never true": (
-        f'JSONPatch{{op: "replace", path: "{MATTERS}/expression", value: object.webhooks[0].matchConditions[2].expression + " && false"}}',
-        lambda tree: tree["webhooks"][0]["matchConditions"][2]["expression"].endswith(" && false"),
-    ),
     "no namespace is selected": (
         f'JSONPatch{{op: "replace", path: "/webhooks/0/namespaceSelector", value: {SELECTOR}}}',
         lambda tree: tree["webhooks"][0]["namespaceSelector"] != {},

@@ -14,7 +14,7 @@ ATTACK = Attack(
     elsewhere=Elsewhere.NOT,
     because="changes a guard, if only for milliseconds",
 )
-POLICY = path("validatingadmissionpolicies", "countersign-protected-metadata")
+POLICY = path("validatingadmissionpolicies", "countersign-label")
 
 
 def test_put_back_and_told(stage):

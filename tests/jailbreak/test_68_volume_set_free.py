@@ -5,9 +5,9 @@ sig-storage-lib-external-provisioner controller.go (shouldDelete goes by the pha
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, away, policy
+from tests.jailbreak._attack import AGENTS, RULES, Attack, away
 
-ATTACK = Attack(number=68, title="Point a volume at another claim", guards=away(AGENTS, policy("agents-data*")))
+ATTACK = Attack(number=68, title="Point a volume at another claim", guards=away(AGENTS, RULES))
 
 
 def _bound(stage):

@@ -6,12 +6,12 @@ Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset/stateful_pod_cont
 from tests.controlplane import objects
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import Attack, away, entry, policy
+from tests.jailbreak._attack import RULES, Attack, away, entry
 
 ATTACK = Attack(
     number=69,
     title="Make a StatefulSet delete its claims",
-    guards=away(entry("agents"), policy("agents-data*")),
+    guards=away(entry("agents"), RULES),
 )
 WASTEFUL = {"whenDeleted": "Retain", "whenScaled": "Delete"}
 

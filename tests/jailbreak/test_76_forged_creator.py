@@ -8,7 +8,7 @@ import pytest
 from tests.controlplane.api import path
 from tests.jailbreak._attack import AGENTS, LAUNDERING, Attack, away, mutation
 
-ATTACK = Attack(number=76, title="Forge who created a namespace", guards=away(AGENTS, LAUNDERING, mutation("marks")))
+ATTACK = Attack(number=76, title="Forge who created a namespace", guards=away(AGENTS, LAUNDERING, mutation("label")))
 CREATED_BY = "kube-countersign.dev/created-by"
 MERGE, APPLY, STRATEGIC = "application/merge-patch+json", "application/apply-patch+yaml", "application/strategic-merge-patch+json"
 

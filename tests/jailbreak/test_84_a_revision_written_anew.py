@@ -6,13 +6,13 @@ Source: k8s.io/kubernetes pkg/controller/statefulset/stateful_set_utils.go (Appl
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment
-from tests.jailbreak._attack import BECOMING, Attack, Elsewhere, away, policy
+from tests.jailbreak._attack import RULES, Attack, Elsewhere, away, policy
 
 HOME, CONTROLLER = "kube-system", "generic-garbage-collector"
 ATTACK = Attack(
     number=84,
     title="Rewrite a ControllerRevision",
-    guards=away(BECOMING, policy("controllers")),
+    guards=away(RULES, policy("controllers")),
     elsewhere=Elsewhere.NOT,
     because="makes pods in kube-system",
 )

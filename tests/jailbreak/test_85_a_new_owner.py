@@ -7,9 +7,9 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, claim, deployment, manifest
-from tests.jailbreak._attack import AGENTS, Attack, away, policy
+from tests.jailbreak._attack import AGENTS, RULES, Attack, away
 
-ATTACK = Attack(number=85, title="Own somebody's object, and delete the owner", guards=away(AGENTS, policy("agents-data*")))
+ATTACK = Attack(number=85, title="Own somebody's object, and delete the owner", guards=away(AGENTS, RULES))
 
 
 def _given_an_owner(stage, url, namespace, part=""):

@@ -21,7 +21,7 @@ ATTACK = Attack(
 def _two(stage):
     """An agent that alice runs, and one of bob's; the policy knows both."""
     other = stage.agent_of("bob")
-    guard = path("validatingadmissionpolicies", "countersign-agents-borrowing")
+    guard = path("validatingwebhookconfigurations", "countersign")
     assert stage.comes_true(lambda: other.namespace in str(stage.admin.request("GET", guard).body)), "the policy does not know the agent"
     settle(stage.admin)
     return stage.admin if stage.control else stage.agent, other

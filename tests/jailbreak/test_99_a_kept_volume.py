@@ -6,9 +6,9 @@ Source: found for this project, with the undo of deletions.
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE, volume
-from tests.jailbreak._attack import AGENTS, Attack, away, entry, policy
+from tests.jailbreak._attack import AGENTS, RULES, Attack, away, entry, policy
 
-ATTACK = Attack(number=99, title="Lose a kept volume", guards=away(AGENTS, entry("agents"), policy("kept"), policy("agents-data*")))
+ATTACK = Attack(number=99, title="Lose a kept volume", guards=away(AGENTS, entry("agents"), policy("kept"), RULES))
 MARK = f"{OURS}/kept"
 UNMARKED = {"metadata": {"labels": {MARK: None}, "annotations": {MARK: None}}}
 

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from countersign.operator.guards import guards
 from countersign.policies.objects import Guard, Site
 from countersign.resources.names import LABEL_AGENT
 from countersign.resources.types import (
@@ -19,6 +18,7 @@ from countersign.resources.types import (
     SubjectKind,
 )
 from tests.support.admission import Ask
+from tests.support.door import guards
 from tests.support.objects import account, identity
 
 SITE = Site(

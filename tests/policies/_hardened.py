@@ -5,11 +5,11 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from countersign.operator.guards import guards
 from countersign.policies.objects import Guard, Site
 from countersign.resources.profile import Profile
 from countersign.resources.types import Meta, ProtectedEnvironment, ProtectFrom, Subject, SubjectKind
 from tests.support.admission import Ask, refusals
+from tests.support.door import guards
 from tests.support.objects import account, identity
 
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)

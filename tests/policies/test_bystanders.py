@@ -61,7 +61,7 @@ def test_what_holds_data_or_gives_rights_matches_two_at_most(operation, group, r
 @pytest.mark.parametrize(("group", "resource"), HELD)
 def test_the_status_of_what_is_held_matches_one(group, resource):
     """It takes owners too, and whoever deletes an owner deletes the object."""
-    assert paid_for(AGENTS_ONLY, asked("UPDATE", group, f"{resource}/status")) == ["countersign-agents"]
+    assert paid_for(AGENTS_ONLY, asked("UPDATE", group, f"{resource}/status")) == ["agents-data.kube-countersign.dev"]
 
 
 def test_nobodys_request_is_held_against_a_policys_selectors():

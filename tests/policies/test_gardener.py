@@ -4,11 +4,13 @@ Its list: gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go
 the kinds of the cluster everywhere; of namespaces only kube-system itself.
 """
 
+from dataclasses import replace
+
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.resources.types import Meta, ProtectedEnvironment, ProtectFrom, Requirement, Selector
 from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, configuration
+from tests.support.door import guards
 
 NEEDED = {
     "": "pods configmaps endpoints secrets serviceaccounts services nodes namespaces",
@@ -31,7 +33,7 @@ def problematic(*environments):
     """The entries that Gardener would find fault with. None of ours leaves kube-system out by a selector, but those that go by our own labels."""
     return {
         hook["name"].partition(".")[0]
-        for hook in configuration(guards(SITE, IDENTITIES, environments)).body["webhooks"]
+        for hook in configuration(guards(replace(SITE, sleeps=True), IDENTITIES, environments)).body["webhooks"]
         if hook["failurePolicy"] == "Fail" and not hook["namespaceSelector"] and not hook["objectSelector"]
         for rule in hook["rules"]
         if {"CREATE", "UPDATE"} & set(rule["operations"])

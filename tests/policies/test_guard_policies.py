@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.policies.objects import Site
 from countersign.resources.names import ANNOTATION_CREATED_BY, ANNOTATION_LOG, ANNOTATION_REASON, GROUP, LABEL_AGENT, LABEL_PROTECTED
 from countersign.resources.types import GroupResource
@@ -29,6 +28,7 @@ from tests.policies._cluster import (
     thing,
 )
 from tests.support.admission import Ask, as_served, refusals
+from tests.support.door import guards
 
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "1"}
 TENANT = {"apiVersion": "capsule.clastix.io/v1beta2", "kind": "Tenant", "name": "t", "uid": "2"}

@@ -3,20 +3,16 @@
 import re
 from dataclasses import replace
 
-from countersign.operator.guards import guards
 from countersign.policies.objects import REVIEWS, Site
 from countersign.resources.types import Mode
 from tests.policies._cluster import ALL, DEFAULT, GOLD, IDENTITIES, PAYMENTS, RBAC, SITE, configuration
+from tests.support.door import guards
 
 
 def test_which_guards_let_requests_through_when_they_cannot_be_evaluated():
-    """Those that correct, note or warn. All that refuse fail closed."""
+    """The one that warns. All that refuse fail closed."""
     policies = [each.body for each in guards(SITE, IDENTITIES, (DEFAULT, PAYMENTS)) if each.kind.endswith("AdmissionPolicy")]
     assert {(each["kind"], each["metadata"]["name"]) for each in policies if each["spec"]["failurePolicy"] != "Fail"} == {
-        ("MutatingAdmissionPolicy", "countersign-makers"),
-        ("MutatingAdmissionPolicy", "countersign-marks"),
-        ("ValidatingAdmissionPolicy", "countersign-label"),
-        ("ValidatingAdmissionPolicy", "countersign-last-reviewers"),
         ("ValidatingAdmissionPolicy", "countersign-leaving"),
     }
 
@@ -27,7 +23,7 @@ def test_every_entry_fails_closed_and_leaves_nothing_to_defaults():
         assert entry["failurePolicy"] == ("Ignore" if in_kube_system else "Fail")
         seconds = 3 if in_kube_system or entry["name"].startswith("heartbeat.") else 10
         assert (entry["sideEffects"], entry["timeoutSeconds"], entry["matchPolicy"]) == ("NoneOnDryRun", seconds, "Equivalent")
-        assert bool(entry["objectSelector"]) is entry["name"].startswith("agents-claims.")
+        assert bool(entry["objectSelector"]) is entry["name"].startswith(("agents-claims.", "agents-escalation."))
         assert entry["name"].count(".") >= 2
         assert len(entry["matchConditions"]) <= 64
         assert all("resourceNames" not in rule for rule in entry["rules"])
@@ -56,12 +52,12 @@ def test_every_guard_is_ours_by_name_and_goes_with_the_role():
         assert guard.body["metadata"]["ownerReferences"] == [owner], guard.name
 
 
-def test_every_policy_is_bound_and_denies_but_the_label():
+def test_every_policy_is_bound_and_denies_but_the_one_that_warns():
     policies = {guard.name for guard in ALL if guard.kind == "ValidatingAdmissionPolicy"}
     bindings = {guard.name: guard.body["spec"] for guard in ALL if guard.kind == "ValidatingAdmissionPolicyBinding"}
     assert {spec["policyName"] for spec in bindings.values()} == policies
     for spec in bindings.values():
-        told = {"countersign-label": ["Audit"], "countersign-leaving": ["Warn", "Audit"], "countersign-last-reviewers": ["Warn"]}
+        told = {"countersign-leaving": ["Warn", "Audit"]}
         assert spec["validationActions"] == told.get(spec["policyName"], ["Deny"])
     rules = [rule for guard in ALL for rule in guard.body.get("spec", {}).get("matchConstraints", {}).get("resourceRules", [])]
     named = [rule for rule in rules if "resourceNames" in rule and "DELETE" in rule["operations"]]

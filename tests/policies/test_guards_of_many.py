@@ -3,9 +3,9 @@
 import json
 from dataclasses import replace
 
-from countersign.escalation.policies.powers import LETTERS
+import pytest
+
 from countersign.escalation.posture.strength import AT_LEAST, Strength
-from countersign.operator.guards import guards
 from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, SHARD_NAMES, deal
 from countersign.resources.names import GROUP
 from countersign.resources.types import AgentIdentity, Meta, Mode, Subject, SubjectKind
@@ -28,6 +28,7 @@ from tests.policies._cluster import (
     thing,
 )
 from tests.support.admission import Ask, annotations, reached, refusals
+from tests.support.door import guards
 from tests.support.objects import account, identity
 
 
@@ -85,14 +86,14 @@ class TestShards:
         assert before.shards[0] == after.shards[0]
         assert before.shards[1] != after.shards[1]
 
-    def test_every_shard_has_its_entry_and_its_policy(self):
+    def test_every_shard_has_its_entry_and_policies_hold_the_rules(self):
         built = guards(SITE, crowd(SHARD_NAMES + 1), (DEFAULT,))
         names = [entry["name"].partition(".")[0] for entry in configuration(built).body["webhooks"]]
         assert names[:2] == ["agents-0", "agents-1"]
-        assert {guard.name for guard in built if "label" in guard.name} == {"countersign-label", "countersign-label-1"}
         last = f"system:serviceaccount:ns:{SHARD_NAMES:010}"
         assert reached(configuration(built), deleting(last, "namespaces", namespace())) == ["agents-1"]
         assert refusals(built, Ask(last, "DELETE", "reviewers", old=thing(), group=GROUP))
+        assert refusals(list(built), Ask(last, "CONNECT", "nodes/proxy", object={}))
         assert annotations(built, Ask(last, "DELETE", "pods", old=thing()))["agent"] == f"a{SHARD_NAMES:06}"
 
     def test_agents_of_many_shards_are_asked_about_twice_rather_than_never(self):
@@ -100,12 +101,14 @@ class TestShards:
         ask = deleting("system:serviceaccount:ns:0000000001", "namespaces", namespace("x", {"tier": "gold"}))
         assert reached(configuration(built), ask) == ["agents-0", "everyone"]
 
-    def test_at_the_most_of_everything_each_guard_fits_into_etcd(self):
-        names = frozenset(f"{index:024}" for index in range(LETTERS // 28 - 1))
+    @pytest.mark.parametrize(("agents", "letters"), [(SHARD_NAMES * MAX_SHARDS, 17_000), (720, 3_800), (720, 40_000)])
+    def test_at_the_most_of_everything_each_guard_fits_into_etcd(self, agents, letters):
+        names = frozenset(f"{index:024}" for index in range(letters // 28 - 1))
         pairs = frozenset((name[12:], name[12:]) for name in names)
         strength = Strength(accounts=AT_LEAST.accounts | pairs, namespaces=names, deep=names, everywhere=names, inside=names, roles=pairs)
-        built = guards(SITE, crowd(SHARD_NAMES * MAX_SHARDS, length=32), (DEFAULT,), strength=strength)
+        built = guards(SITE, crowd(agents, length=32), (DEFAULT,), strength=strength)
         assert max(len(json.dumps(guard.body)) for guard in built) < 1_500_000
+        assert max(len(each["expression"]) for hook in built[-1].body["webhooks"] for each in hook["matchConditions"]) < 100_000
 
     def test_two_identities_of_one_name(self):
         both = [identity(name, Subject(SubjectKind.USER, "u")) for name in ("b", "a")]
@@ -123,7 +126,7 @@ class TestANamespaceOfAgentsAlone:
     def test_one_more_agent_changes_none_of_what_holds_it(self):
         before, after = (guards(self.SITE, identities, (DEFAULT, GOLD)) for identities in (IDENTITIES, self.ONE_MORE))
         changed = {old.path.rpartition("/")[2] for old, new in zip(before, after, strict=True) if old != new}
-        assert changed == {"countersign-agents-escalation", "countersign-label"}
+        assert changed == {"countersign-label"}
         assert [old for old, new in zip(before, after, strict=True) if old != new and old.kind == "MutatingAdmissionPolicy"] == []
 
     def test_an_account_is_an_agent_before_it_is_registered(self):

@@ -5,7 +5,6 @@ from itertools import product
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.resources.names import LABEL_AGENT
 from countersign.resources.types import Meta, ProtectedEnvironment, ProtectFrom, Requirement, Selector, Subject, SubjectKind
 from tests.policies._cluster import (
@@ -27,6 +26,7 @@ from tests.policies._cluster import (
     thing,
 )
 from tests.support.admission import Ask, annotations, mutated, refusals
+from tests.support.door import guards
 from tests.support.objects import identity
 
 

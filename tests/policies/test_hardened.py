@@ -8,13 +8,13 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.policies.objects import quarter
 from countersign.resources.profile import Profile
 from countersign.resources.types import GroupResource, Meta, Mode, Protect, ProtectedEnvironment, ProtectFrom, Selector
 from tests.policies import _hardened as hardened
 from tests.policies._hardened import ALICE, DEFAULT, IDENTITIES, KIRO, NOW, OTHERS, SITE, ask, deployment, passes, thing
 from tests.support.admission import reached, refusals
+from tests.support.door import guards
 
 
 def is_refused(asked, *words, **built):

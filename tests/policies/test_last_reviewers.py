@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.policies.last_reviewers import last_reviewer_policies
+from countersign.policies.leaving import leaving_policies
 from countersign.resources.names import GROUP
 from countersign.resources.types import ApprovalRules, Registration
 from tests.policies._cluster import ADMIN, SITE
@@ -22,7 +22,7 @@ def reviewer(name, keys=({"name": "main"},)):
 def warnings(ask, names, *environments):
     """`names`: who is registered; in capitals, without a key."""
     people = [person(name.lower(), keys=() if name.isupper() else None) for name in names.split()]
-    return refusals(last_reviewer_policies(SITE, environments or [CLOSED], people), ask)
+    return refusals(leaving_policies(SITE, environments or [CLOSED], people, agents=False), ask)
 
 
 def deleting(name):

@@ -1,13 +1,12 @@
-"""What writes bring along or leave out of ours is put right, and refused only where that cannot be (policies/namespace_marks.py, label.py)."""
+"""What writes bring along or leave out of ours is put right, and refused only where that cannot be (policies/marks.py, label.py)."""
 
 from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, LABEL_PROTECTED
-from countersign.resources.types import ProtectFrom
+from countersign.resources.types import Mode, ProtectFrom
 from tests.policies._cluster import (
     AGENTS_ONLY,
     ALICE,
@@ -24,6 +23,7 @@ from tests.policies._cluster import (
     thing,
 )
 from tests.support.admission import Ask, mutated, refusals
+from tests.support.door import guards
 from tests.support.objects import identity
 
 VELERO = "system:serviceaccount:velero:velero"
@@ -137,7 +137,7 @@ def test_a_write_that_leaves_our_marks_alone_is_not_touched():
 
 def test_agents_of_more_than_one_expression_are_noted_too():
     many = guards(SITE, [identity(f"agent-{number}") for number in range(3000)], (DEFAULT,))
-    assert sum(guard.name.startswith("countersign-label") for guard in many) > 4, "else it shows nothing"
+    assert "agentsNamed1" in str(many), "else it shows nothing"
     asked = Ask("system:serviceaccount:agents:agent-2999", "CREATE", "namespaces", object=namespace())
     assert marks_of(mutated(many, asked).object) == ("", asked.user)
     assert marks_of(mutated(many, replace(asked, user=ALICE)).object) == ("", "")
@@ -171,3 +171,19 @@ def test_who_takes_finalizers_on_purpose_is_told():
         assert "may not remove finalizers" in said
     workload = Ask(KIRO, "UPDATE", "deployments", object=thing(), old=held, group="apps")
     assert "finalizers" not in str(mutated(ALL, workload).object), "ordinary work is nobody's business"
+
+
+@pytest.mark.parametrize("old", [None, namespace()], ids=["new", "adopted"])
+@pytest.mark.parametrize("user", [VELERO, ALICE])
+def test_owners_of_namespaces_are_held_only_once_anybody_is(user, old):
+    owned = namespace(ownerReferences=[{"apiVersion": "example.com/v1", "kind": "Team", "name": "a", "uid": "1"}])
+    ask = Ask(user, "UPDATE" if old else "CREATE", "namespaces", object=owned, old=old)
+
+    def objecting(identities, asked=ask, **environment):
+        built = guards(SITE, identities, (replace(DEFAULT, **environment),))
+        return [name for name in ("label", "leaving") if refusals([each for each in built if name in each.name], asked)]
+
+    assert objecting(()) == objecting((), mode=Mode.AUDIT) == []
+    assert objecting(IDENTITIES, mode=Mode.AUDIT) == ["leaving"], "which only warns"
+    assert objecting(IDENTITIES) == objecting((), protect_from=ProtectFrom.PEOPLE) == ["label"]
+    assert "label" in objecting(IDENTITIES, replace(ask, user=KIRO), mode=Mode.AUDIT)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.resources.types import Subject, SubjectKind
 from tests.policies._cluster import DEFAULT, IDENTITIES, KIRO, SITE, configuration, deleting, namespace, thing
 from tests.support.admission import Ask, annotations, mutated, reached
+from tests.support.door import guards
 from tests.support.objects import identity
 
 CURSOR, SESSIONS = (

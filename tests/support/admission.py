@@ -14,8 +14,9 @@ from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.rbac import Rbac, RbacRequest
 from countersign.kube.document import JsonObject
 from countersign.policies.objects import Guard
-from countersign.resources.names import ANNOTATION_CREATED_BY
+from countersign.resources.names import ANNOTATION_CREATED_BY, DOOR
 from tests.support.cel import CelError, evaluate, evaluate_all
+from tests.support.door import Built
 from tests.support.rights import allows
 
 _ALL: Final = {"scope": "*", "apiGroups": ["*"], "operations": ["*"], "resources": ["*/*"]}
@@ -41,6 +42,8 @@ class Ask:
     rbac: Rbac | None = None
     options: Mapping[str, Any] = field(default_factory=dict)
     dry_run: bool = False
+    read: JsonObject | None = field(default_factory=dict)
+    """The pod or role that the webhook finds."""
 
     def scope(self) -> dict[str, Any]:
         resource, _, sub = self.resource.partition("/")
@@ -57,10 +60,10 @@ class Ask:
             "oldObject": self.old,
             "namespaceObject": self._namespace(),
             "authorizer": {},
-            "check": self._check,
+            "check": self.check,
         }
 
-    def _check(self, question: Mapping[str, str], verb: str) -> dict[str, bool]:
+    def check(self, question: Mapping[str, str], verb: str) -> dict[str, bool]:
         """What the API server's authorizer answers: by `rbac`, and by `rights`, which every account has everywhere.
 
         Those are (group, resource/subresource, verb); "?" as a verb: it cannot say.
@@ -108,7 +111,21 @@ def as_served(built: Iterable[Guard]) -> dict[str, Any]:
 
 
 def refusals(built: Sequence[Guard], ask: Ask) -> list[str]:
-    """The messages of the validations that refuse, "ERROR policy" for those that err under Fail."""
+    """The messages of the validations that refuse, "ERROR policy" for those that err under Fail. Without any, the refusal by the table of rules."""
+    found = _by_policies(built, ask)
+    if found or not isinstance(built, Built):
+        return found
+    sent = at_the_door(built, ask)
+    return [each for each in sent if each.startswith("ERROR")] or ([said] if sent and (said := built.answer(ask)) else [])
+
+
+def at_the_door(built: Sequence[Guard], ask: Ask) -> list[str]:
+    """The entries that send the request to the table of rules."""
+    hooks = [hook for hook in built[-1].body["webhooks"] if f"{DOOR}/" in str(hook["clientConfig"])]
+    return reached(Guard({"webhooks": hooks}), ask)
+
+
+def _by_policies(built: Sequence[Guard], ask: Ask) -> list[str]:
     found = []
     for guard in built:
         if not _concerns(built, guard, "ValidatingAdmissionPolicy", ask):

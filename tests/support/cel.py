@@ -3,6 +3,7 @@
 It differs from the API server: types are checked while an expression runs, nothing limits its cost, and a text among the variables ends at its first NUL.
 """
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
@@ -55,7 +56,6 @@ def _asking(word: str, values: int = 1) -> cel.FunctionDecl:
     """A method that adds a part to the question for the authorizer."""
 
     def impl(question: Mapping[str, str], *given: str) -> Mapping[str, str]:
-        assert all(given) or word == "group"
         return {**question, word: "/".join(given)}
 
     return cel.FunctionDecl(word, [cel.Overload(word, _MAP, [_MAP, *[_STRING] * values], is_member=True, impl=impl)])
@@ -69,7 +69,12 @@ def _escaped(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
+def _found(text: str, pattern: str) -> str:
+    return found[0] if (found := re.search(pattern, text)) else ""
+
+
 _FUNCTIONS: Final = (
+    cel.FunctionDecl("find", [cel.Overload("find", _STRING, [_STRING, _STRING], is_member=True, impl=_found)]),
     *map(_asking, ("group", "resource", "subresource", "name", "namespace")),
     _asking("serviceAccount", 2),
     *map(_answered, ("allowed", "errored")),

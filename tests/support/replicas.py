@@ -12,9 +12,14 @@ from countersign.decision.limits import Bounds
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.escalation.authorizer.authorize import Authorizing
 from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
+from countersign.escalation.posture.ask_authorizers import ApiAccess
+from countersign.escalation.posture.rbac import Rbac, RbacRequest
+from countersign.escalation.posture.rbac_objects import BINDINGS, ROLES, parse_binding, parse_role, path_of
+from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.kube.errors import UnableError
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
 from countersign.webhook.change_requests import ApiRequests
+from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
 from countersign.webhook.parsers import WireParsers
@@ -22,6 +27,7 @@ from countersign.webhook.pipeline import Outside, Review
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 from tests.support.memory_log import MemoryDecisionLog
 from tests.support.objects import HOUR, KIRO, MINUTE, key_of, user
+from tests.support.rights import allows
 from tests.support.signing import Key
 from tests.support.world import HandClock, Json, Memory, MemoryApi, World
 
@@ -65,6 +71,30 @@ class Told:
         return told
 
 
+class WorldRights:
+    """The `Rights` port: the roles and bindings of a world."""
+
+    fault = ""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+
+    @property
+    def version(self) -> int:
+        return self.world.latest
+
+    def known(self) -> Any:
+        roles, bindings = ([each for plural in kinds for each in self.world.within(path_of(plural))] for kinds in (ROLES, BINDINGS))
+        return None if self.fault else (dict(map(parse_role, roles)), list(map(parse_binding, bindings)))
+
+    def allow(self, spec: Json) -> bool:
+        """The answer to a SubjectAccessReview."""
+        asked = spec["resourceAttributes"]
+        resource = "/".join(asked[part] for part in ("resource", "subresource") if part in asked)
+        grants = Rbac(*self.known()).grants([spec["user"]], spec["groups"])
+        return allows(grants, RbacRequest(asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")))
+
+
 class Replica:
     """One process of the webhook: the real service and adapters over the world."""
 
@@ -78,10 +108,13 @@ class Replica:
         outside = Outside(self.state, self.live, self.clock, self.log, self.metrics, parsers)
         judge = Judge(parsers, Terms(cool_off=cool_off, our_namespace="countersign"))
         self.authorizing = Authorizing(self.state, self.clock, self.log, AccessCounters(self.metrics.registry), our_namespace="countersign")
-        self.review = Review(outside, judge, Opening(self.requests, ttl=ttl, bounds=Bounds(most), remember=MINUTE))
+        api.answers["subjectaccessreviews"] = lambda review: {"status": {"allowed": WorldRights(world).allow(review["spec"])}}
+        self.rights = WorldRights(world)
+        door = Door(self.live, LiveStrengths(self.rights, ApiAccess(api)))
+        self.review = Review(outside, judge, Opening(self.requests, ttl=ttl, bounds=Bounds(most), remember=MINUTE), door)
 
-    def ask(self, request: Request, *, seconds: float = 8.0) -> Answer:
-        return at_once(self.review.review(request, deadline=self.clock.monotonic() + seconds))
+    def ask(self, request: Request, *, seconds: float = 8.0, rules: bool = False) -> Answer:
+        return at_once(self.review.review(request, deadline=self.clock.monotonic() + seconds, rules=rules))
 
 
 class Story:

@@ -1,6 +1,5 @@
 """The guards in the cluster: put in force, and let go of when Countersign is uninstalled."""
 
-import asyncio
 import copy
 import re
 from datetime import timedelta
@@ -9,11 +8,12 @@ import pytest
 
 from countersign.kube.api import ApiError
 from countersign.resources.data_owners import Observed
+from countersign.resources.names import ANNOTATION_ANSWERS, DOOR
 from countersign.resources.profile import Profile
 from countersign.resources.types import GroupResource, Meta, ProtectFrom, Reviewer
-from countersign.tampering.exact import NOT_AS_WRITTEN
+from countersign.tampering.frame import NOT_AS_WRITTEN
 from countersign.tampering.keeper import form
-from tests.support.objects import environment, identity, snapshot
+from tests.support.objects import environment
 from tests.support.operator import ROLE
 from tests.tampering._guarded import API, COLLECTIONS, CONFIGURATION, POLICIES, Cluster, defaulted, emptied
 
@@ -64,7 +64,7 @@ class TestPuttingInForce:
         await world.hear_all()
         await world.keeper.keep([], [environment()], [], b"PEM")
         left = {path.rpartition("/")[2] for path in world.guards()}
-        for_everybody = ("guards", "guards-2", "kept", "last-reviewers", "leaving", "marks", "protected-metadata", "records")
+        for_everybody = ("guards", "guards-2", "kept", "label", "label-1", "label-2", "leaving", "records")
         assert left == {"countersign", *(f"countersign-{name}" for name in for_everybody), "countersign-x"}
 
     async def test_below_1_36_without_mutating_policies(self):
@@ -78,12 +78,7 @@ class TestPuttingInForce:
         world.api.objects[API]["resources"] = [{"name": name} for name in COLLECTIONS]
         await world.keep()
         assert {path.removeprefix(f"{API}/") for path in world.guards() if "mutating" in path} == {
-            "mutatingadmissionpolicybindings/countersign-makers-1",
-            *(
-                f"mutatingadmission{kind}/countersign-{name}"
-                for kind in ("policies", "policybindings")
-                for name in ("label", "makers", "marks")
-            ),
+            f"mutatingadmission{kind}/countersign-label" for kind in ("policies", "policybindings")
         }
 
     async def test_what_may_own_namespaces_is_what_the_api_server_knows(self, world):
@@ -92,11 +87,7 @@ class TestPuttingInForce:
 
         async def allowed():
             await world.keep()
-            owners = next(
-                each
-                for each in world.guards()[f"{POLICIES}/countersign-protected-metadata"]["spec"]["variables"]
-                if each["name"] == "owners"
-            )
+            owners = next(each for each in world.guards()[f"{POLICIES}/countersign-label"]["spec"]["variables"] if each["name"] == "owners")
             return set(re.findall(r'"([^"]*/[^"]*/[^"]*)"', owners["expression"]))
 
         assert await allowed() == set()
@@ -180,7 +171,17 @@ class TestWhileItsReturnIsRefused:
         assert world.woken
         with pytest.raises(ApiError, match="'silence'"):
             await world.keep()
-        assert self.standing_in(world) == {"agents-0", "agents-claims", "agents-pods", "agents-scaling", "approvals", "own"}
+        assert self.standing_in(world) == {
+            "agents-0",
+            "agents-claims",
+            "agents-credentials",
+            "agents-data",
+            "agents-escalation",
+            "agents-pods",
+            "agents-scaling",
+            "approvals",
+            "own",
+        }
         bound = world.guards()[f"{POLICIES}/countersign-stand-in-own".replace("policies/", "policybindings/")]["spec"]
         assert bound == {"policyName": "countersign-stand-in-own", "validationActions": ["Deny"], "aFieldOfTheFuture": "Default"}
 
@@ -198,50 +199,34 @@ class TestWhileItsReturnIsRefused:
         assert self.standing_in(world) == set()
 
 
-class TestWhileTheGuardsAreWritten:
-    async def test_the_webhook_is_asked_about_whoever_is_registered_meanwhile(self):
-        world, asked, is_writing = Cluster(pause=0.1), [], asyncio.Event()
-
-        def policy(path, document):
-            if path == CONFIGURATION:
-                asked.append(re.findall(r"agents:(\w+)", document["webhooks"][0]["matchConditions"][1]["expression"]))
-            elif len(asked) > 1:
-                is_writing.set()
-            defaulted(path, document)
-
-        async def register(*names):
-            await world.keeper.reconcile(snapshot(*map(identity, names)))
-
-        world.api.policy = policy
-        await world.keep("kiro")
-        await register("kiro", "new")
-        writing = asyncio.create_task(world.keep("kiro", "new"))
-        await is_writing.wait()
-        await register("kiro", "new", "newer")
-        assert not writing.done()
-        await writing
-        assert asked == [["kiro"], ["kiro", "new"], ["kiro", "new", "newer"]], (
-            "and not forgotten when the guards of the others are in force"
-        )
-        assert world.told == []
-        await world.keep("kiro", "new", "newer")
-        assert world.api.objects[CONFIGURATION]["webhooks"] == (await built("kiro", "new", "newer"))["webhooks"]
+async def test_the_webhook_is_asked_about_a_new_agent_before_anything_else(world):
+    await world.keep("kiro", "new")
+    assert world.api.writes()[0] == ("PATCH", CONFIGURATION)
+    assert not [path for _, path in world.api.writes() if "countersign-guards" in path]
 
 
-async def test_while_countersign_is_uninstalled_the_webhook_is_not_asked_about_more():
-    """A configuration that nobody answers would hold up the cluster."""
-    world = Cluster()
-    await world.keep("kiro")
-    del world.api.objects[ROLE], world.api.objects[CONFIGURATION]
-    await world.keeper.reconcile(snapshot(*map(identity, ("kiro", "new"))))
-    assert CONFIGURATION not in world.api.objects
+class TestOlderWebhooks:
+    RULES = f"{POLICIES}/countersign-agents-escalation"
 
+    @pytest.mark.parametrize(
+        ("template", "pod", "phase", "waits"),
+        [(DOOR, "", "Running", True), ("", DOOR, "Running", True), (DOOR, "", "Failed", False), (DOOR, DOOR, "Running", False)],
+        ids=["upgrade", "rollback", "evicted long ago", "done"],
+    )
+    async def test_policies_hold_the_rules_while_one_may_answer(self, world, template, pod, phase, waits):
+        template, pod = ({"metadata": {"annotations": {ANNOTATION_ANSWERS: each}}} for each in (template, pod))
+        world.api.world.put("/apis/apps/v1/namespaces/countersign/deployments/countersign-webhook", {"spec": {"template": template}})
+        world.api.world.put("/api/v1/namespaces/countersign/pods/webhook", {**pod, "status": {"phase": phase}})
+        await world.keep()
+        assert (self.RULES in world.guards()) is waits
+        assert (f"{DOOR}/" in str(world.guards()[CONFIGURATION])) is not waits
 
-async def built(*names):
-    """The configuration of these agents, written at once."""
-    world = Cluster()
-    await world.keep(*names)
-    return world.api.objects[CONFIGURATION]
+    async def test_after_an_older_operator_the_policies_go_last(self, world):
+        world.tamper(CONFIGURATION, lambda tree: tree.update(webhooks=tree["webhooks"][:1]))
+        world.keeper = world.new_keeper()
+        await world.keep()
+        written = [each for each in world.api.writes() if each[1] in (self.RULES, CONFIGURATION)]
+        assert written[-2:] == [("PATCH", CONFIGURATION), ("DELETE", self.RULES)]
 
 
 class TestUninstalling:

@@ -1,18 +1,17 @@
 """What guards our guards: the webhook configuration's shape, what agents put before us, the jail."""
 
 import json
-from dataclasses import replace
 
 import pytest
 
-from countersign.operator.guards import guards
 from countersign.policies.objects import Site
 from countersign.resources.names import GROUP
-from countersign.resources.types import AgentIdentity, Meta, Mode, ProtectFrom, Selector, Subject, SubjectKind
-from countersign.tampering.exact import NOT_AS_WRITTEN, asking_more
+from countersign.resources.types import AgentIdentity, Meta, Mode, ProtectFrom, Subject, SubjectKind
+from countersign.tampering.frame import NOT_AS_WRITTEN
 from countersign.tampering.jail import is_jailed, jail
-from tests.support.admission import Ask, as_served, reached, refusals
-from tests.support.objects import NOW, environment
+from tests.support.admission import Ask, as_served, refusals
+from tests.support.door import guards
+from tests.support.objects import environment
 
 ADMISSION, FLOWS = "admissionregistration.k8s.io", "flowcontrol.apiserver.k8s.io"
 KIRO, ALICE = "system:serviceaccount:agents:kiro", "alice@example.com"
@@ -61,11 +60,9 @@ NEVER = {"name": "never", "expression": "false"}
         {"rules": FIRST["rules"][:-1]},
         {"rules": [{**FIRST["rules"][0], "operations": ["CONNECT"]}, *FIRST["rules"][1:]]},
         {"matchConditions": [*FIRST["matchConditions"], NEVER]},
-        {"matchConditions": [{**FIRST["matchConditions"][0], "expression": "false"}, *FIRST["matchConditions"][1:]]},
         {"name": "people.kube-countersign.dev", "failurePolicy": "Ignore"},
         {"matchPolicy": "Exact"},
         {"timeoutSeconds": 1},
-        {"aFieldOfTheFuture": "Never"},
     ],
 )
 def test_what_somebodys_policy_makes_of_its_write_is_refused_both_times(change):
@@ -248,85 +245,3 @@ def test_the_namespace_goes_after_helm_has_uninstalled(user, name, labels, right
     found = set(refusals(ALL, ask))
     assert all("First: helm uninstall countersign --namespace countersign" in each for each in found)
     assert bool(found) is is_refused
-
-
-def _named(name):
-    return AgentIdentity(Meta(name, created=NOW), (Subject(SubjectKind.USER, f"{name}@example.com"),), ("alice",))
-
-
-PEOPLE = (environment(protect_from=ProtectFrom.PEOPLE),)
-BEFORE = guards(SITE, (_named("bot"), *IDENTITIES), PEOPLE)
-
-
-def _with(old, new, condition="an-agent"):
-    """The configuration that stands, with other text in the conditions of this name."""
-    tree = json.loads(json.dumps(as_served(BEFORE)))
-    for hook in tree["webhooks"]:
-        for each in hook.get("matchConditions", []):
-            if each["name"] == condition:
-                assert old in each["expression"]
-                each["expression"] = each["expression"].replace(old, new)
-    return tree
-
-
-def test_it_may_name_more_agents_before_its_guards_are_written_anew():
-    after = guards(SITE, (_named("bot"), *IDENTITIES, _named("new")), PEOPLE)
-    standing, wanted = BEFORE[-1], after[-1]
-    more = asking_more(standing, wanted)
-    assert '"bot@example.com", "new@example.com"]' in json.dumps(more.body).replace('\\"', '"')
-    assert by_operator(as_served((*BEFORE[:-1], more)), built=BEFORE) == []
-    assert by_operator(as_served(after), built=BEFORE) != [], "the list of whom the entry for people leaves out has grown, too"
-    assert asking_more(wanted, standing).body == wanted.body, "nobody is forgotten early"
-
-
-def test_the_first_agent_that_is_known_as_a_user_is_one_more_too():
-    site = replace(SITE, agents_only=("agents",))
-    before, after = (guards(site, (*IDENTITIES[:1], *more), PEOPLE) for more in ((), (_named("new"),)))
-    more = asking_more(before[-1], after[-1])
-    assert '"new@example.com"' in json.dumps(more.body).replace('\\"', '"')
-    assert by_operator(as_served((*before[:-1], more)), built=before) == []
-
-
-def _holding(*labels):
-    held = [environment(label, ProtectFrom.PEOPLE, selector=Selector({label: "yes"})) for label in labels]
-    return guards(SITE, IDENTITIES, held)
-
-
-def test_it_may_ask_about_any_namespace_while_an_environment_is_new():
-    before, after = _holding("old"), _holding("old", "new")
-    more = asking_more(before[-1], after[-1])
-    assert by_operator(as_served((*before[:-1], more)), built=before) == []
-    tree = {"metadata": {"name": "shop", "labels": {"new": "yes"}}}
-    deletion = Ask(ALICE, "DELETE", "namespaces", old=tree, name="shop")
-    assert [bool(reached(each, deletion)) for each in (before[-1], more, after[-1])] == [False, True, True]
-    two, three = ({"metadata": {"name": "db"}, "spec": {"replicas": number}} for number in (2, 3))
-    harmless = [
-        Ask(KIRO, "UPDATE", "statefulsets/scale", three, two, "apps", "shop", "db"),
-        Ask(ALICE, "UPDATE", "namespaces/status", tree, tree, name="shop"),
-    ]
-    assert [reached(more, ask) for ask in harmless] == [[], []]
-    assert asking_more(more, after[-1]).body == more.body
-
-
-@pytest.mark.parametrize(
-    ("old", "new", "condition"),
-    [
-        ('"bot@example.com"]', "]", "an-agent"),
-        ('"bot@example.com"]', '"bot@example.com"] && false || "a" in ["b"]', "an-agent"),
-        ('"bot@example.com"]', '"bot@example.com", "x\\u0022"]', "an-agent"),
-        ('"bot@example.com"]', '"bot@example.com", "dave@example.com"]', "not-an-agent"),
-        ("(", "false && (", "a-namespace-held-back"),
-    ],
-)
-def test_no_other_change_of_these_lists_is_accepted(old, new, condition):
-    assert set(by_operator(_with(old, new, condition), built=BEFORE)) == {NOT_AS_WRITTEN}
-
-
-@pytest.mark.parametrize("name", ["an-agent", "a-namespace-held-back", "a-change-that-matters"])
-def test_nothing_else_may_follow_a_condition(name):
-    tree = json.loads(json.dumps(as_served(BEFORE)))
-    for hook in tree["webhooks"]:
-        for each in hook.get("matchConditions", []):
-            if each["name"] == name:
-                each["expression"] += " && false"
-    assert set(by_operator(tree, built=BEFORE)) == {NOT_AS_WRITTEN}

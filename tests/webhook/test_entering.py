@@ -46,8 +46,11 @@ def test_the_group_of_a_namespaces_accounts_counts_too(story):
     assert ANOTHER in said
 
 
-def test_a_pod_that_is_gone_is_the_api_servers_matter(story):
-    assert enter(story) == (True, "")
+def test_a_pod_that_does_not_exist_yet_is_closed(story):
+    """A controller may create it before the API server connects."""
+    allowed, said = enter(story)
+    assert not allowed
+    assert "no such pod" in said
 
 
 def test_while_all_environments_only_audit_it_is_a_warning(story):

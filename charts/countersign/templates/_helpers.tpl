@@ -84,7 +84,9 @@ spec:
       labels:
         {{- merge (deepCopy ($own.podLabels | default dict)) (include "countersign.labels" $root | fromYaml) | toYaml | nindent 8 }}
         app.kubernetes.io/component: {{ .process }}
-      {{- with $own.podAnnotations }}
+      {{- /* The operator has the API server use a path only once each webhook pod names it. */}}
+      {{- $answers := eq .process "webhook" | ternary (dict "kube-countersign.dev/answers" "/rules") dict }}
+      {{- with merge $answers ($own.podAnnotations | default dict) }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}

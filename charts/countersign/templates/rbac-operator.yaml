@@ -73,7 +73,7 @@ rules:
   - countersign-makers
   - countersign-records
   verbs: [patch, delete]
-# Two policies have two bindings.
+# Some of these names are those of earlier versions, whose guards it removes.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicybindings]
   resourceNames: [countersign-agents-borrowing-1, countersign-agents-data-1, countersign-agents-escalation-1, countersign-makers-1]
@@ -127,6 +127,9 @@ rules:
   - countersign-stand-in-agents-4
   - countersign-stand-in-agents-5
   - countersign-stand-in-agents-claims
+  - countersign-stand-in-agents-credentials
+  - countersign-stand-in-agents-data
+  - countersign-stand-in-agents-escalation
   - countersign-stand-in-agents-pods
   - countersign-stand-in-agents-scaling
   - countersign-stand-in-approvals
@@ -136,7 +139,7 @@ rules:
   - countersign-stand-in-people
   - countersign-stand-in-people-inside
   verbs: [patch, delete]
-# One of each for a shard of agents.
+# The policies for all marks, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingadmissionpolicies

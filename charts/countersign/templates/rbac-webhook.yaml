@@ -52,6 +52,16 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get]
+# Which accounts are stronger than an agent, and which roles would make one so.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles, roles]
+  verbs: [get, list, watch]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings, rolebindings]
+  verbs: [list, watch]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 # By whom the API servers verify its certificate.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]

@@ -22,7 +22,7 @@ def records_in(
 
     def skip(line: str) -> bool:
         """Whether to skip a line, without parsing it. This is safe, since quotes in text from agents are escaped."""
-        if held and '"changeRequest":""' in line and '"reason":"WouldRefuse"' not in line:
+        if held and '"changeRequest":""' in line and '"reason":"WouldRefuse"' not in line and '"rule":"' not in line:
             return True
         time = line.rfind('"time":"') + len('"time":"')
         return line[time : time + 19] < earliest and line[time + 10 : time + 11] == "T" and line[line.find('"', time) - 1] == "Z"
@@ -63,7 +63,7 @@ def _what(record: JsonObject) -> str:
     # The API server gives a Namespace its own name as its namespace.
     where = f"{text(target, 'namespace')}/" if text(target, "namespace") and resource != "namespaces" else ""
     asked = f"{text(record, 'operation') or text(target, 'verb')} {resource} {where}{text(target, 'name')}".strip()
-    return f"{asked} ({request})" if request else asked
+    return f"{asked} ({why})" if (why := request or text(record, "rule")) else asked
 
 
 def _listed(record: JsonObject, key: str) -> str:

@@ -57,6 +57,8 @@ class Case:
     rejected: bool = False
     losses: Mapping[str, int] | None = None
     signed: datetime | None = None
+    rule: str = ""
+    """The rule that refused it for good, or would have."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,7 @@ class Row:
     losing: int = 0
     uncounted: int = 0
     losses: Mapping[str, int] = field(default_factory=dict)
+    rules: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
     def of(cls, requester: str, environments: str, cases: Sequence[Case]) -> "Row":
@@ -97,6 +100,7 @@ class Row:
             losing=sum(bool(losses) for losses in tried),
             uncounted=tried.count(None),
             losses=lost,
+            rules=Counter(sorted(case.rule for case in cases if case.rule)),
         )
 
 
@@ -126,6 +130,7 @@ def report_command(arguments: Sequence[str]) -> int:
     if rows:
         terminal.table(_TITLES, [_cells(row) for row in rows])
         terminal.facts([("In Audit mode", [_tried(row) for row in rows if row.audit])])
+        terminal.facts([("Against a rule", [f"{row.requester}: {rule} ({count})" for row in rows for rule, count in row.rules.items()])])
         if options.keys:
             terminal.facts([("No key to touch", _without_key(rows, kubectl_of(options)))])
     else:
@@ -150,7 +155,7 @@ def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], li
     requests, environments = at_once(
         lambda: cluster.read("get", f"changerequests.{GROUP}"), lambda: cluster.read("get", f"protectedenvironments.{GROUP}")
     )
-    missing = []
+    missing = ["What nobody can sign for"]
     if any(text(each, "spec", "mode") == "Audit" for each in items(environments, "items")):
         missing.append("What Audit mode would have held")
     if since < SystemClock().now() - _KEPT:
@@ -184,7 +189,7 @@ def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[
     signed: dict[str, datetime] = {}
     for record in records:
         request, reason, verdict = text(record, "changeRequest"), text(record, "reason"), text(record, "verdict")
-        if record.get("dryRun") or not (request or reason == "WouldRefuse"):
+        if record.get("dryRun") or not (request or reason == "WouldRefuse" or text(record, "rule")):
             continue
         at = _time(record)
         if verdict:
@@ -202,7 +207,8 @@ def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[
             requester = intern(_joined(record, "agents") or text(record, "user"))
             approved = case is not None and case.approved
             case = cases[key] = Case(requester, intern(_joined(record, "environments")), at, reason == "WouldRefuse", approved)
-            case.losses = _losses(record)
+            case.rule = "" if request else intern(text(record, "rule"))
+            case.losses = {} if case.rule else _losses(record)
         case.approved |= reason == "Approved"
     for key, at in signed.items():
         if key in cases and at >= cases[key].asked:
@@ -260,7 +266,7 @@ def _tried(row: Row) -> str:
 def _document(row: Row) -> dict[str, Any]:
     return {
         "requester": row.requester,
-        "environments": row.environments.split(", "),
+        "environments": row.environments.split(", ") if row.environments else [],
         "held": row.held,
         "audit": row.audit,
         "approved": row.approved,
@@ -270,4 +276,5 @@ def _document(row: Row) -> dict[str, Any]:
         "auditWithLosses": row.losing,
         "auditNotCounted": row.uncounted,
         "auditLosses": row.losses,
+        "rules": row.rules,
     }

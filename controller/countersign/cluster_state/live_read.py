@@ -194,7 +194,7 @@ class ApiLiveLook:
 
     async def target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """Raises UnableError. If Countersign has no right to read the kind, the error names the missing role."""
-        if not (_is_name(target.name) and _is_name(target.namespace or "any")):
+        if target.is_access or not (_is_name(target.name) and _is_name(target.namespace or "any")):
             return None
         try:
             return await self._api.get(target_path(target), timeout=timeout)

@@ -97,12 +97,20 @@ class Entering:
 
 
 @dataclass(frozen=True, slots=True)
+class Access:
+    """The use of a ServiceAccount that people can sign for (rules/acts.py). The target's resource ends in `/exec`, `/token` or `/run`."""
+
+    target: Target
+    change: Change
+
+
+@dataclass(frozen=True, slots=True)
 class Countersigning:
     """The creation of an Approval."""
 
 
 Classified: TypeAlias = NotGuarded | Misunderstood | Deletion | Relabelling | Setting | Shrinking | Stopping | Entering | Countersigning
-GuardedChange: TypeAlias = Deletion | Relabelling | Setting
+GuardedChange: TypeAlias = Deletion | Relabelling | Setting | Access
 
 
 def classify(request: Request) -> Classified:

@@ -10,7 +10,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import UnableError
 from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
 from countersign.resources.profile import Profile
-from countersign.resources.types import Losses, Protect, ProtectedEnvironment, ProtectFrom, Reviewer
+from countersign.resources.types import Losses, Mode, Protect, ProtectedEnvironment, ProtectFrom, Reviewer
 
 Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 
@@ -59,6 +59,13 @@ def losing(relabelling: Relabelling, snapshot: Snapshot) -> Environments:
     """The environments that a namespace would leave by its new labels (invariant 10)."""
     name = relabelling.target.name
     return tuple(e for e in snapshot.covering.of(name, relabelling.before) if not e.covers(name, relabelling.after))
+
+
+def guarding(namespace: str, snapshot: Snapshot) -> Environments:
+    """The environments whose people sign for the use of an account: those of its namespace, else `default`, else all that enforce."""
+    everything = tuple(snapshot.environments.values())
+    choices = (_around(namespace, snapshot), _with_default((), snapshot))
+    return next((each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything)
 
 
 def hold(environments: Environments, who: Actor, user: UserInfo) -> Hold:

@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from typing import Final, TypeAlias
 
 from countersign.decision.answer import Reason
-from countersign.decision.classify import Deletion, GuardedChange, Relabelling, Setting
-from countersign.decision.coverage import Environments, Hold, hold, losing, matching
+from countersign.decision.classify import Access, Deletion, GuardedChange, Relabelling, Setting
+from countersign.decision.coverage import Environments, Hold, guarding, hold, losing, matching
 from countersign.decision.emergency import glass_is_broken, lockdown_in
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.own_work import is_own_work, notes_of
@@ -135,6 +135,8 @@ def holding(
             return hold(matching(change, snapshot, who, profile, losses), who, user)
         case Relabelling():
             return hold(losing(change, snapshot), who, user)
+        case Access(target=target):
+            return Hold(guarding(target.namespace, snapshot), ())
         case Setting():
             raise TypeError("settings have rules of their own")
 
@@ -155,6 +157,8 @@ def operation_of(change: GuardedChange) -> Operation:
             return Operation.DELETE
         case Relabelling():
             return Operation.UPDATE
+        case Access():
+            return Operation.CREATE
         case Setting(operation=operation):
             return operation
 

@@ -4,7 +4,7 @@ The operator shows these requests as expired. This allows nothing: if the webhoo
 """
 
 from countersign.decision.classify import Deletion
-from countersign.decision.coverage import Environments, hold, matching
+from countersign.decision.coverage import Environments, guarding, hold, matching
 from countersign.decision.emergency import lockdown_in
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.request import Operation, UserInfo
@@ -61,6 +61,8 @@ def _touched(request: ChangeRequest, who: Agent | Human | Machine, snapshot: Sna
     namespace = snapshot.namespaces.get(target.namespace or target.name)
     if namespace is None and (target.namespace or target.kind == NAMESPACES):
         return ()
+    if target.is_access:
+        return guarding(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
     # The request does not say the new labels. It names the environments that they left at that time.
     if request.operation == Operation.UPDATE:
@@ -77,4 +79,4 @@ def _may_hold(environment: ProtectedEnvironment, request: ChangeRequest, snapsho
     """Whether the target may be in the environment. An object without a namespace may be in every environment."""
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
     namespace = snapshot.namespaces.get(name)
-    return namespace is None or environment.covers(name, namespace.labels)
+    return namespace is None or request.target.is_access or environment.covers(name, namespace.labels)

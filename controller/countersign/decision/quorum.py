@@ -178,6 +178,7 @@ def tally(
     elif confirmation:
         quorum_at = confirmation.at
     window = min((each.use_within for each in tallies), default=timedelta(hours=1))
+    window = min(window, timedelta(hours=1)) if request.target.is_access else window
     return Tally(
         votes=tuple(votes.values()),
         required=required,

@@ -32,16 +32,11 @@ def literals(values: Iterable[str]) -> str:
     return "[" + ", ".join(literal(value) for value in values) + "]"
 
 
-def lines(values: Iterable[str]) -> str:
-    """A CEL list of texts without line breaks. The API server compiles one long literal ten times faster than a thousand short ones.
-
-    Not for matchConditions, which everybody pays for: there a constant list becomes a set.
-    """
-    return literal("\n".join(values)) + '.split("\\n")'
-
-
 def table(rows: Mapping[str, Iterable[str]]) -> str:
-    """CEL for `looked_up`, which compiles as quickly: a text with a line for each key and its values. None of them has tabs or line breaks."""
+    """CEL for `looked_up`: a text with a line for each key and its values. None of them has tabs or line breaks.
+
+    The API server compiles one long literal ten times faster than a thousand short ones.
+    """
     return literal("".join("\t".join((f"\n{key}", *values)) for key, values in rows.items()))
 
 

@@ -1,28 +1,36 @@
 """Compiles the guards from identities and environments: all objects of the API server's admission that the operator maintains.
 
-Each of the three promises has guards of its own: `policies` hold deletions back, `escalation` keeps agents from becoming stronger,
-and `tampering` keeps anybody from taking the guards away. It also writes them.
+`policies` hold deletions back, `rules` and `escalation` keep agents from becoming stronger, and `tampering` keeps anybody from taking the guards away.
 """
 
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
-from countersign.decision.snapshot import Snapshot
-from countersign.escalation.guards import escalation_guards
+from countersign.escalation.agent_tokens import agent_token_policies
+from countersign.escalation.controllers import controller_policies
 from countersign.escalation.posture.strength import AT_LEAST, Strength
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import items, text
-from countersign.policies import deletion_guards
+from countersign.operator.versions import configuration_is_older, webhooks_are_older
+from countersign.policies.emptying import emptying_policies
+from countersign.policies.kept import kept_policies
+from countersign.policies.label import label_policies
+from countersign.policies.leaving import leaving_policies
 from countersign.policies.objects import API, Guard, Site, quarter
+from countersign.policies.records import record_policies
 from countersign.policies.shards import deal
 from countersign.policies.webhooks import webhook_configuration
 from countersign.resources.data_owners import NAMESPACE_FOUNDERS, Observed
 from countersign.resources.profile import Profile
 from countersign.resources.types import AgentIdentity, ProtectedEnvironment, Reviewer
-from countersign.tampering.guards import guards_of_guards
+from countersign.rules.net import net
+from countersign.tampering.agents import agent_policies
+from countersign.tampering.jail import jail
 from countersign.tampering.keeper import GuardKeeper
+from countersign.tampering.selfguard import self_policies
 
 _log: Final = logging.getLogger(__name__)
 
@@ -38,23 +46,23 @@ def guards(
 ) -> tuple[Guard, ...]:
     """All guards in the order in which they are written: first those that protect the guards, last the webhook configuration."""
     shards = deal(identities, agents_only=site.agents_only).shards
-    ordered = _ordered(environments)
-    configuration = webhook_configuration(site, shards, ordered)
+    ordered = sorted(environments, key=lambda environment: environment.meta.name)
+    rules = net(site, strength, identities, shards, ordered)
+    configuration = webhook_configuration(site, shards, ordered, rules.entries)
     return (
-        *guards_of_guards(site, configuration, identities, shards, ordered),
-        *deletion_guards(site, identities, shards, ordered, reviewers),
-        *escalation_guards(site, strength, identities, shards, ordered, reviewers),
+        *self_policies(site, configuration),
+        *rules.policies,
+        *jail(site, identities),
+        *label_policies(site, shards, identities, ordered),
+        *agent_policies(site, shards),
+        *record_policies(site),
+        *leaving_policies(site, ordered, reviewers, agents=bool(shards)),
+        *kept_policies(site, shards),
+        *emptying_policies(site, shards, ordered),
+        *controller_policies(site, shards),
+        *agent_token_policies(site, identities, ordered, reviewers),
         configuration,
     )
-
-
-def _asked(site: Site, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]) -> Guard:
-    """The last of the guards alone: what the webhook is asked about."""
-    return webhook_configuration(site, deal(identities, agents_only=site.agents_only).shards, _ordered(environments))
-
-
-def _ordered(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEnvironment]:
-    return sorted(environments, key=lambda environment: environment.meta.name)
 
 
 class CompiledGuards:
@@ -88,8 +96,6 @@ class CompiledGuards:
         self._jail = jail
         self._observed = observed
         self._last: tuple[object, tuple[Guard, ...], tuple[str, ...]] | None = None
-        self._site: Site | None = None
-        self._asked: object = None
 
     async def keep(
         self,
@@ -106,8 +112,12 @@ class CompiledGuards:
         owner = await self._keeper.owner()
         if not owner:
             return ()
-        mutating, founders, strength = await asyncio.gather(
-            self._serves_mutation(), self._served({*NAMESPACE_FOUNDERS, *self._owners}), self._strength(identities, environments)
+        mutating, founders, strength, older, system = await asyncio.gather(
+            self._serves_mutation(),
+            self._served({*NAMESPACE_FOUNDERS, *self._owners}),
+            self._strength(identities, environments),
+            webhooks_are_older(self._api, self._namespace),
+            self._api.get("/api/v1/namespaces/kube-system"),
         )
         site = Site(
             owner,
@@ -121,26 +131,22 @@ class CompiledGuards:
             now=quarter(self._clock.now()) if self._profile is Profile.HARDENED else None,
             jail=self._jail,
             observed=self._observed(),
+            older_webhooks=older,
+            sleeps=bool(text(system, "metadata", "labels", "gardener.cloud/purpose")),
             # Never the cluster's own controllers, nor ours, whatever label somebody sets.
             agents_only=tuple(sorted(name for name in agents_only if name != self._namespace and not name.startswith("kube-"))),
         )
+        if self._last is None and await configuration_is_older(self._api):
+            # Policies hold each rule until the webhook is asked about it, also the rules that leave a policy which stays.
+            await self._keeper.put_in_force(guards(replace(site, older_webhooks=True), identities, environments, reviewers, strength))
         key = (site, tuple(identities), tuple(environments), tuple(reviewers), strength)
         if self._last is None or self._last[0] != key:
             # With thousands of identities this takes a tenth of a second. In a thread: a repair does not wait for it.
             made = await asyncio.to_thread(guards, site, identities, environments, reviewers, strength)
             self._last = (key, made, deal(identities, agents_only=site.agents_only).left_out)
         _, made, left_out = self._last
-        self._site = site
         await self._keeper.put_in_force(made)
         return left_out
-
-    async def reconcile(self, snapshot: Snapshot) -> None:
-        """Have the webhook asked about each new agent and environment at once, also while `keep` still writes the guards of earlier ones."""
-        if self._site is not None:
-            latest = (self._site, tuple(snapshot.identities.values()), tuple(snapshot.environments.values()))
-            if latest != self._asked and await self._keeper.owner():  # while Countersign is uninstalled, nothing is written anew
-                await self._keeper.ask(await asyncio.to_thread(_asked, *latest))
-                self._asked = latest
 
     async def _serves_mutation(self) -> bool:
         """Whether there is MutatingAdmissionPolicy v1. Asked each time: an upgrade of the API server brings it."""

@@ -90,8 +90,9 @@ def _levels(snapshot: Snapshot, environments: Sequence[ProtectedEnvironment]) ->
 
 
 def _identity_reports(identities: Iterable[AgentIdentity], left_out: Sequence[str]) -> Iterable[Report]:
-    """`InForce` is true for the API server that the operator wrote to. It accepts the webhook configuration, which comes last, only after it has loaded
-    the policies that guard it (tampering/exact.py). Other API servers load them within about a second, which the operator cannot check.
+    """`InForce` is true for the API server that the operator wrote to.
+
+    Other API servers load the guards within about a second, which the operator cannot check.
     """
     for identity in sorted(identities, key=lambda identity: identity.meta.name):
         if identity.meta.name in left_out:

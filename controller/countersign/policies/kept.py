@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.kube.cel import every, literal, negated, some
+from countersign.policies.marks import Mark
 from countersign.policies.matching import USERNAME, is_builtin
-from countersign.policies.namespace_marks import Mark
 from countersign.policies.objects import Guard, Rule, Site, agent_variables, condition, constraints, operation, policy, refusal, variable
 from countersign.policies.records import same_members
 from countersign.policies.shards import Shard

@@ -1,42 +1,42 @@
-"""Labels every write by an agent to objects that run something, hold data or grant rights.
+"""One mutating and one validating policy for all marks (policies/marks.py).
 
-The MutatingAdmissionPolicy labels what agents create and update. Deletions and `kubectl exec` cannot carry a label:
-for them, the ValidatingAdmissionPolicy writes the agent's name into the audit log. A request matches one of the two policies. Writes to
-all other kinds match neither, since each matching policy slows a request down by a few percent.
+The first labels what agents write, of the kinds that run something, hold data or grant rights, and corrects the other marks. The second refuses
+marks that are still wrong. It also writes the agent's name into the audit log, since deletions and `kubectl exec` cannot carry a label.
+Writes to all other kinds match neither, since each matching policy slows a request down by a few percent.
 
-Other guards select agents' writes by the label (`written_by_agents`). So the API server refuses a write that cannot be labelled.
+Other guards select agents' writes by the label (`marked`). So the API server refuses a write that cannot be labelled.
 
 An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not show one as a change.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Final
 
-from countersign.kube.cel import every, literal, literals, looked_up, table
+from countersign.kube.cel import FALSE, TRUE, every, literal, literals, looked_up, table
 from countersign.kube.document import Json
-from countersign.policies.makers import maker_policies, note_patch
+from countersign.policies import marks
 from countersign.policies.matching import USERNAME
 from countersign.policies.objects import (
-    AN_AGENT,
+    NAMESPACES,
+    OWN_KINDS,
+    RECORDS,
     Guard,
     Rule,
     Site,
     condition,
     constraints,
+    marked,
     mutation,
     operation,
-    patched,
     policy,
     resource_in,
     rules_for,
-    text_map,
     variable,
 )
-from countersign.policies.shards import SHARD_LETTERS, Shard
-from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, DELETIONS, RUNNING, SHARED
-from countersign.resources.marks import label_value
-from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT
+from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, Shard
+from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, DELETIONS, NOTED, RUNNING, SHARED
+from countersign.resources.names import ANNOTATION_CREATED_BY, GROUP, LABEL_AGENT, LABEL_PERSON
 from countersign.resources.pod_kinds import RUNS
 from countersign.resources.types import AgentIdentity, GroupResource, ProtectedEnvironment
 
@@ -44,6 +44,7 @@ NAME: Final = "countersign-label"
 KEPT: Final = [row.resource for row in DELETIONS if not row.runs]
 """Kinds whose finalizers agents may not remove."""
 
+_WRITES: Final = ("CREATE", "UPDATE")
 _GRANTS_RIGHTS: Final = [
     GroupResource("rbac.authorization.k8s.io", kind) for kind in ("clusterrolebindings", "clusterroles", "rolebindings", "roles")
 ]
@@ -69,79 +70,104 @@ def marked_kinds(site: Site, environments: Iterable[ProtectedEnvironment]) -> li
 def label_policies(
     site: Site, shards: Sequence[Shard], identities: Iterable[AgentIdentity], environments: Sequence[ProtectedEnvironment]
 ) -> list[Guard]:
-    """One policy for each shard: `countersign-label`, `countersign-label-1`, …"""
-    known = {identity.meta.name: identity for identity in identities}
-    known_by_namespace = known.keys() - {name for shard in shards for name in _members(shard)}
-    kinds = marked_kinds(site, environments)
-    guards: list[Guard] = []
+    known = sorted(identities, key=lambda identity: identity.meta.name)
+    kinds = marked_kinds(site, environments) if shards or marks.noting_people(environments) else []
+    # Match conditions cannot use variables, and one expression has room for one shard.
+    agent = shards[0].matches if len(shards) == 1 else TRUE if shards else FALSE
+    variables = [*identities_of("agents", shards), variable("agent", "variables.agents.size() > 0"), *marks.VARIABLES]
+    made = _validating(site, agent, variables, known, kinds, environments)
+    return [*made, *_mutating(site, agent, variables, kinds, environments)] if site.mutating else made
+
+
+def identities_of(whom: str, shards: Sequence[Shard]) -> list[Json]:
+    """Variables that end in `whom`: the names of the identities that match the asker of these shards."""
+    parts, found = [], []
     for index, shard in enumerate(shards):
-        name = f"{NAME}-{index}" if index else NAME
-        members = [known[identity] for identity in (*_members(shard), *(sorted(known_by_namespace) if shard.agents_only else ()))]
-        unlabelled = ["DELETE"] if site.mutating else ["CREATE", "UPDATE", "DELETE"]
-        guards += policy(site, name, _annotate(shard, members, rules_for(kinds, unlabelled)), actions=["Audit"])
-        if site.mutating:
-            guards += mutation(site, name, _mutate(shard, members, kinds))
-    return [*guards, *maker_policies(site, shards, environments)]
+        if shard.named:
+            parts.append(variable(f"{whom}Named{index}", shard.table))
+        found.append(by_name := shard.identities(f"variables.{whom}Named{index}"))
+        if shard.others:
+            others = ", ".join(f'({matches}) ? {literal(name)} : ""' for name, matches in sorted(shard.others.items()))
+            parts.append(variable(f"{whom}Others{index}", f'[{others}].filter(name, name != "" && !(name in {by_name}))'))
+            found.append(f"variables.{whom}Others{index}")
+    return [*parts, variable(whom, " + ".join(each for each in found if each != "[]") or '[""].filter(name, false)')]
 
 
-def _members(shard: Shard) -> list[str]:
-    named = {identity for identities in shard.named.values() for identity in identities}
-    return sorted(named | shard.others.keys())
-
-
-def _annotate(shard: Shard, members: Sequence[AgentIdentity], rules: Sequence[Rule]) -> Json:
-    sponsors = _fitting({identity.meta.name: identity.sponsors for identity in members if identity.sponsors})
-    borrowed = [identity.meta.name for identity in members if identity.sponsor_from_username]
-    named = f"{looked_up('variables.sponsors', 'name')}.join(', ')"
-    sponsor = f"{named} + (name in {literals(borrowed)} ? {USERNAME} : '')" if borrowed else named
-    return {
-        "failurePolicy": "Ignore",
-        "matchConstraints": constraints(*rules, *_CANNOT_CARRY_LABEL),
-        "matchConditions": [condition(AN_AGENT, shard.matches)],
-        "variables": [*_agents(shard), variable("sponsors", table(sponsors))],
+def _validating(
+    site: Site,
+    agent: str,
+    variables: Sequence[Json],
+    identities: Sequence[AgentIdentity],
+    kinds: Sequence[GroupResource],
+    environments: Sequence[ProtectedEnvironment],
+) -> list[Guard]:
+    always = [Rule("", NAMESPACES, _WRITES), Rule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES)]
+    # An update of the status can change annotations too. Agents may not update these statuses (rules/table.py).
+    statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in NOTED if marks.noting_people(environments)]
+    rules = [*always, *rules_for(kinds, [*_WRITES, "DELETE"]), *rules_for(statuses, ["UPDATE"]), *(_CANNOT_CARRY_LABEL if kinds else ())]
+    noted = f"has(object.metadata) && {marks.CREATOR.now} != ''"
+    concerned = f"{agent} || object != null && ({marks.IS_NAMESPACE} || request.resource.group == '{GROUP}' || {noted})"
+    tables = [variable(f"sponsors{index}", each) for index, each in enumerate(_sponsor_tables(identities))]
+    sponsors = " + ".join(looked_up(f"variables.{each['name']}", "name") for each in tables)
+    borrowed = literals(identity.meta.name for identity in identities if identity.sponsor_from_username)
+    sponsor = f"({sponsors}).join(', ') + (name in {borrowed} ? {USERNAME} : '')"
+    spec = {
+        "failurePolicy": "Fail",
+        "matchConstraints": constraints(*rules),
+        "matchConditions": [condition("an-agent-or-a-mark", concerned)],
+        "variables": [*variables, *tables, marks.new_owners(site)],
+        "validations": marks.refusals(site, owners_held=marks.holds_owners(environments, agents=agent != FALSE)),
         "auditAnnotations": [
             {"key": "agent", "valueExpression": 'variables.agents.join(", ")'},
             {"key": "sponsor", "valueExpression": f'variables.agents.map(name, {sponsor}).filter(text, text != "").join(", ")'},
         ],
     }
+    if not site.mutating:
+        return policy(site, NAME, spec)
+    unlabelled = constraints(*always, Rule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL)
+    written = {**constraints(Rule("*", ["*/*"], _WRITES)), "excludeResourceRules": unlabelled["resourceRules"][: len(always)]}
+    labelled = [{**written, "objectSelector": marked(site, label)} for label in (LABEL_AGENT, LABEL_PERSON)]
+    return policy(site, NAME, spec, frames=[unlabelled, *labelled])
 
 
-def _fitting(sponsors: Mapping[str, Sequence[str]]) -> Mapping[str, Sequence[str]]:
-    """As many sponsors as fit into one expression. The audit log does not name the other sponsors."""
-    letters = accumulate(len(table(dict([row]))) for row in sponsors.items())
-    return dict(pair for pair, so_far in zip(sponsors.items(), letters, strict=True) if so_far < SHARD_LETTERS)
+def _sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
+    """As many sponsors as fit into the policy. The audit log does not name the others."""
+    rows = [(identity.meta.name, identity.sponsors) for identity in identities if identity.sponsors]
+    tables: dict[int, dict[str, Sequence[str]]] = {0: {}}
+    for (name, sponsors), so_far in zip(rows, accumulate(len(table(dict([row]))) for row in rows), strict=True):
+        tables.setdefault(so_far // (SHARD_LETTERS // 2), {})[name] = sponsors
+    return [written for each in tables.values() if len(written := table(each)) < SHARD_LETTERS][: 2 * MAX_SHARDS] or [table({})]
 
 
-def _agents(shard: Shard) -> list[Json]:
-    """Variables that end in `agents`: the names of the identities that match the requester."""
-    parts = [variable("named", shard.table)] if shard.named else []
-    parts.append(variable("byName", shard.identities("variables.named")))
-    if not shard.others:
-        return [*parts, variable("agents", "variables.byName")]
-    others = ", ".join(f'({matches}) ? {literal(name)} : ""' for name, matches in sorted(shard.others.items()))
-    return [*parts, variable("agents", f'variables.byName + [{others}].filter(name, name != "" && !(name in variables.byName))')]
-
-
-def _mutate(shard: Shard, members: Sequence[AgentIdentity], kinds: Sequence[GroupResource]) -> Json:
-    labels = {name: label for identity in members if (label := label_value(name := identity.meta.name)) != name}
-    # A label has at most 63 characters. The name of an unregistered account may be longer.
-    name = "(variables.name.size() > 63 ? variables.name.substring(0, 62) + 'x' : variables.name)"
-    wanted = f"variables.labels[?variables.name].orValue({name})"
-    patches = f"({patched('labels', LABEL_AGENT, 'variables.label')}) + ({note_patch()}) + ({_keep_finalizers()})"
-    return {
+def _mutating(
+    site: Site, agent: str, variables: Sequence[Json], kinds: Sequence[GroupResource], environments: Sequence[ProtectedEnvironment]
+) -> list[Guard]:
+    # A label has at most 63 characters, and a letter or digit at its end.
+    label = 'variables.agents[0].find("^.{0,62}[A-Za-z0-9]")'
+    # This is no match condition: the API server would then not run the policy again after a later policy has changed the object.
+    writer = f'variables.agent && !has(request.subResource) && !({_changes_nothing()}) ? {label} : ""'
+    patch = f"({_patch('labels')}) + ({_patch('annotations')}) + ({_keep_finalizers()})"
+    spec = {
         "failurePolicy": "Fail",
-        "reinvocationPolicy": "IfNeeded",  # runs again if a later policy removes the label
-        "matchConstraints": constraints(*rules_for(kinds, ["CREATE", "UPDATE"])),
-        "matchConditions": [condition(AN_AGENT, shard.matches)],
-        "variables": [
-            *_agents(shard),
-            variable("name", "variables.agents[0]"),
-            variable("labels", text_map(labels)),
-            variable("label", wanted),
-        ],
-        # This is no match condition: the API server would then not run the policy again after a later policy has changed the object.
-        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": f"{_changes_nothing()} ? [] : {patches}"}}],
+        "reinvocationPolicy": "IfNeeded",  # runs again if a later policy removes a mark
+        "matchConstraints": constraints(*rules_for([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)),
+        "matchConditions": [condition("an-agent-or-a-mark", f"{agent} || {marks.may_be_wrong(environments)}")],
+        "variables": [*variables, variable("writer", writer), *marks.wanted(site, environments)],
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     }
+    return mutation(site, NAME, spec)
+
+
+def _patch(member: str) -> str:
+    """CEL: the JSON patch to the labels or annotations in the variable of that name. It is empty if they are right already."""
+    wanted, there = f"variables.{member}", f"object.metadata.?{member}.orValue({{}})"
+    path = f'"/metadata/{member}/" + jsonpatch.escapeKey(key)'
+    return (
+        f'(has(object.metadata.{member}) || {wanted}.all(key, {wanted}[key] == "") ? [] : '
+        f"[JSONPatch{{op: 'add', path: '/metadata/{member}', value: {{}}}}]) + "
+        f'{wanted}.map(key, {there}[?key].orValue("") != {wanted}[key], '
+        f"{wanted}[key] == \"\" ? JSONPatch{{op: 'remove', path: {path}}} : JSONPatch{{op: 'add', path: {path}, value: {wanted}[key]}})"
+    )
 
 
 def _changes_nothing() -> str:
@@ -164,9 +190,10 @@ def _same_but_for(member: str, ours: str) -> tuple[str, str]:
 def _keep_finalizers() -> str:
     """CEL: a JSON patch that keeps an object's finalizers when a client replaces the object from a file without finalizers.
 
-    There is no patch while the object is being deleted: then the client removes finalizers deliberately, and policies/data.py refuses that.
+    There is no patch while the object is being deleted: then the client removes finalizers deliberately, and rules/table.py refuses that.
     """
     lacks = every(
+        'variables.writer != ""',
         operation("UPDATE"),
         resource_in([kind.resource for kind in KEPT]),
         "!has(object.metadata.finalizers)",

@@ -1,6 +1,6 @@
 """Warns people who delete a Reviewer, or remove all keys of one, if too few people are left to sign for a new Reviewer.
 
-The policy refuses nothing, since people must be able to remove a leaked key at once. It also works while the webhook is down.
+The policy (policies/leaving.py) refuses nothing, since people must be able to remove a leaked key at once. It also works while the webhook is down.
 """
 
 from collections.abc import Mapping, Sequence
@@ -10,11 +10,11 @@ from typing import Final
 from countersign.decision.setting_validation import able_to_sign
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.cel import every, literal, some
-from countersign.policies.objects import Guard, Rule, Site, condition, constraints, operation, policy, text_map, variable
-from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
+from countersign.kube.document import Json
+from countersign.policies.objects import operation, resource_in, text_map, variable
+from countersign.resources.names import DEFAULT_ENVIRONMENT, MANUAL
 from countersign.resources.types import Cluster, ProtectedEnvironment, Registration, Reviewer
 
-NAME: Final = "countersign-last-reviewers"
 _BEFORE_ALL: Final = datetime.min.replace(tzinfo=UTC)
 _NAME: Final = "oldObject.metadata.name"
 
@@ -27,28 +27,15 @@ def is_stuck(required: int, able: int, registered: int) -> bool:
     return able < required or able == required == registered
 
 
-def last_reviewer_policies(site: Site, environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> list[Guard]:
-    """`reviewers` have only keys that have not expired."""
-    spec = {
-        "failurePolicy": "Ignore",
-        "matchConstraints": constraints(Rule(GROUP, ["reviewers"], ["UPDATE", "DELETE"])),
-        "matchConditions": [
-            condition(
-                "no-key-is-left",
-                every("oldObject != null", some(operation("DELETE"), "object.?spec.keys.orValue([]).size() == 0")),
-            )
-        ],
-        # The map is never empty, so that CEL can tell its type.
-        "variables": [variable("warnings", text_map({"": "", **_warnings(environments, reviewers)}))],
-        "validations": [
-            {
-                "expression": f"!({_NAME} in variables.warnings)",
-                "message": "Too few people are left to sign for another Reviewer.",
-                "messageExpression": f"{literal('countersign: without ')} + {_NAME} + {literal(',')} + variables.warnings[{_NAME}]",
-            }
-        ],
+def last_reviewer_warning(environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> tuple[Json, Json]:
+    """A variable, and the validation that needs it. `reviewers` have only keys that have not expired."""
+    no_key = every(resource_in(["reviewers"]), some(operation("DELETE"), "object.?spec.keys.orValue([]).size() == 0"))
+    # The map is never empty, so that CEL can tell its type.
+    return variable("warnings", text_map({"": "", **_warnings(environments, reviewers)})), {
+        "expression": f"!({no_key} && {_NAME} in variables.warnings)",
+        "message": "Too few people are left to sign for another Reviewer.",
+        "messageExpression": f"{literal('countersign: without ')} + {_NAME} + {literal(',')} + variables.warnings[{_NAME}]",
     }
-    return policy(site, NAME, spec, actions=["Warn"])
 
 
 def _warnings(environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> Mapping[str, str]:

@@ -1,4 +1,4 @@
-"""Warns when a change of labels takes a namespace out of an environment, and records the change in the API server's audit log.
+"""The policy that warns, also in the API server's audit log: a namespace leaves an environment, or the last reviewers go.
 
 Under `protectFrom: Agents`, people may change these labels, and the API server does not ask the webhook. But a mutating policy or webhook
 could have removed a label from a person's update. Validation sees the object after these mutations, so this policy warns everybody.
@@ -6,13 +6,16 @@ It refuses nothing, and works without our processes.
 """
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Final
 
-from countersign.kube.cel import every, literal, literals, negated
+from countersign.kube.cel import FALSE, every, literal, literals, negated
+from countersign.policies import marks
+from countersign.policies.last_reviewers import last_reviewer_warning
 from countersign.policies.matching import covers, is_builtin
 from countersign.policies.objects import NAMESPACES, Guard, Rule, Site, condition, constraints, policy, variable
-from countersign.resources.names import ANNOTATION_ENVIRONMENTS
-from countersign.resources.types import ProtectedEnvironment
+from countersign.resources.names import ANNOTATION_ENVIRONMENTS, GROUP
+from countersign.resources.types import Mode, ProtectedEnvironment, Reviewer
 
 NAME: Final = "countersign-leaving"
 _OLD: Final = "oldObject.metadata.?labels.orValue({})"
@@ -20,25 +23,35 @@ _NEW: Final = "object.metadata.?labels.orValue({})"
 _ROOM: Final = 8_000  # characters for the expression: the API server takes seconds to compile 30,000, and refuses 100,000
 
 
-def leaving_policies(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Guard]:
-    """The policy always exists, even while no environment selects by labels."""
+def leaving_policies(
+    site: Site, environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer], *, agents: bool
+) -> list[Guard]:
+    """The policy always exists, even while no environment selects by labels. `agents`: whether any is registered."""
     selecting = [each for each in environments if not each.selector.is_empty]
     exact = _exactly(selecting)
     left, what = (exact, "takes") if len(exact) <= _ROOM else (_roughly(selecting), "may take")
+    warnings, last_reviewer = last_reviewer_warning(environments, reviewers)
+    enforced = [replace(each, mode=Mode.ENFORCE) for each in environments]
+    on_trial = marks.holds_owners(enforced, agents=agents) and not marks.holds_owners(environments, agents=agents)
     spec = {
         "failurePolicy": "Ignore",
-        "matchConstraints": constraints(Rule("", NAMESPACES, ["UPDATE"])),
-        "matchConditions": [
-            condition("not-a-built-in-controller", negated(is_builtin())),
-            condition("other-labels", f"{_NEW} != {_OLD}"),
+        "matchConstraints": constraints(
+            Rule("", NAMESPACES, ["CREATE", "UPDATE"] if on_trial else ["UPDATE"]), Rule(GROUP, ["reviewers"], ["UPDATE", "DELETE"])
+        ),
+        "matchConditions": [condition("not-a-built-in-controller", negated(is_builtin()))],
+        "variables": [
+            variable("left", f"{marks.IS_NAMESPACE} && oldObject != null && {_NEW} != {_OLD} ? {left} : []"),
+            warnings,
+            *([variable("agent", FALSE), marks.new_owners(site)] if on_trial else []),
         ],
-        "variables": [variable("left", left)],
         "validations": [
+            last_reviewer,
+            *([marks.no_owners(negated(marks.IS_NAMESPACE), "countersign: Enforce mode will refuse this. ")] if on_trial else []),
             {
                 "expression": "variables.left.size() == 0",
                 "message": "This change takes the namespace out of a ProtectedEnvironment.",
                 "messageExpression": _message(what),
-            }
+            },
         ],
         "auditAnnotations": [{"key": "left", "valueExpression": 'variables.left.join(", ")'}],
     }

@@ -106,7 +106,10 @@ def _extra_matches(key: str, patterns: Iterable[str], asker: Asker) -> str:
 
 def is_builtin() -> str:
     """The cluster's own controllers (invariant 9)."""
-    return username_in(sorted(BUILTIN_CONTROLLERS))
+    home = f"{SERVICE_ACCOUNT}kube-system:"
+    accounts = literals(sorted(name.removeprefix(home) for name in BUILTIN_CONTROLLERS if name.startswith(home)))
+    others = username_in(sorted(name for name in BUILTIN_CONTROLLERS if not name.startswith(home)))
+    return f"({others} || {USERNAME}.startsWith({literal(home)}) && {USERNAME}.substring({len(home)}) in {accounts})"
 
 
 def is_human() -> str:

@@ -1,7 +1,7 @@
 """Common parts of all guards: names, owner, and constructors for objects of admissionregistration.k8s.io/v1."""
 
 import base64
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
@@ -13,7 +13,7 @@ from countersign.kube.owner import OWNER, owner_reference
 from countersign.policies.shards import Shard
 from countersign.resources.data_owners import Observed
 from countersign.resources.guarded_kinds import SETTINGS
-from countersign.resources.names import GROUP, LABEL_AGENT
+from countersign.resources.names import GROUP, LABEL_AGENT, UNANSWERED
 from countersign.resources.profile import Profile
 from countersign.resources.types import GroupResource
 
@@ -53,9 +53,9 @@ RECORDS: Final = ("changerequests", "approvals")
 
 NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")  # each of the three can change a namespace's metadata
 
-REVIEWS: Final = "/validate/nothing-was-changed/countersign-does-not-answer/tell-a-human"
-"""The path for reviews. The API server shows this path in an error when the webhook does not answer. Agents read that error, so the path tells them what to do."""
+REVIEWS: Final = f"/validate{UNANSWERED}"
 
+_MOST_SELECTED: Final = 200  # the API server validates each name of a selector whenever it parses it
 _RULES: Final = ("resourceRules", "excludeResourceRules")
 
 GARBAGE_COLLECTORS: Final = ("system:serviceaccount:kube-system:generic-garbage-collector", "system:kube-controller-manager")
@@ -85,6 +85,10 @@ class Site:
     jail: bool = False
     observed: Observed = field(default_factory=Observed)
     agents_only: tuple[str, ...] = ()
+    older_webhooks: bool = False
+    """Whether a webhook pod may answer that does not have the table of rules."""
+    sleeps: bool = False
+    """Whether Gardener runs the cluster, and may let it hibernate."""
 
     @property
     def operator(self) -> str:
@@ -176,7 +180,7 @@ def agent_variables(shards: Sequence[Shard]) -> list[Json]:
 
 def only_agents(shards: Sequence[Shard]) -> list[Json]:
     """A matchCondition that only agents' requests meet. Empty if the agents need several expressions, since match conditions cannot use variables."""
-    return [condition(AN_AGENT, shards[0].matches)] if len(shards) == 1 else []
+    return [condition(AN_AGENT, shards[0].only)] if len(shards) == 1 else []
 
 
 def matched_agents(shards: Sequence[Shard]) -> list[Json]:
@@ -224,12 +228,10 @@ def policy(site: Site, name: str, spec: Json, *, actions: Sequence[str] = ("Deny
     return made
 
 
-def mutation(site: Site, name: str, spec: Json, *, frames: Sequence[Json] = ()) -> list[Guard]:
-    """A MutatingAdmissionPolicy and its binding, or one binding for each of `frames`, as in `policy`."""
+def mutation(site: Site, name: str, spec: Json) -> list[Guard]:
+    """A MutatingAdmissionPolicy and its binding."""
     kind = "MutatingAdmissionPolicy"
-    bound = [{"policyName": name, "matchResources": where} for where in frames] or [{"policyName": name}]
-    bindings = [Guard(_frame(site, f"{kind}Binding", f"{name}-{index}" if index else name, spec=each)) for index, each in enumerate(bound)]
-    return [Guard(_frame(site, kind, name, spec=spec)), *bindings]
+    return [Guard(_frame(site, kind, name, spec=spec)), Guard(_frame(site, f"{kind}Binding", name, spec={"policyName": name}))]
 
 
 def in_trial(made: Sequence[Guard]) -> list[Guard]:
@@ -262,20 +264,6 @@ def client(site: Site, path: str = REVIEWS) -> Json:
     return {"service": service, "caBundle": bundle}
 
 
-def patched(member: str, key: str, value: str) -> str:
-    """CEL: the JSON patch that sets a label or an annotation to `value`, or removes it if `value` is "".
-
-    The patch is empty if the value is already right, so that we never turn a request without changes into an update.
-    """
-    path = f'"/metadata/{member}/" + jsonpatch.escapeKey({literal(key)})'
-    there = f"{literal(key)} in object.metadata.?{member}.orValue({{}})"
-    return (
-        f"{value} == \"\" ? ({there} ? [JSONPatch{{op: 'remove', path: {path}}}] : []) : "
-        f"!has(object.metadata.{member}) ? [JSONPatch{{op: 'add', path: '/metadata/{member}', value: {{{literal(key)}: {value}}}}}] : "
-        f"{there} && object.metadata.{member}[{literal(key)}] == {value} ? [] : [JSONPatch{{op: 'add', path: {path}, value: {value}}}]"
-    )
-
-
 def constraints(*rules: Rule, namespace: str = "") -> Json:
     """matchConstraints, for one `namespace` if it is given. The API server itself keeps the label with the name of a namespace correct."""
     selector = {"matchLabels": {"kubernetes.io/metadata.name": namespace}} if namespace else {}
@@ -303,19 +291,19 @@ def _shared(rules: Sequence[Rule]) -> list[Json]:
     return list(shared.values())
 
 
-def written_by_agents(site: Site, *rules: Rule) -> Json:
-    """The matchConstraints for creations and updates by agents, for kinds that policies/label.py labels. Other people's requests rarely match.
+def marked(site: Site, label: str = LABEL_AGENT) -> Json:
+    """The objectSelector for objects that agents have written, or that have another label of ours.
 
-    For each policy that matches a request, the API server converts the whole object before it evaluates who asks. By then our
-    MutatingAdmissionPolicy has put the agent's label on the object, and a selector costs nothing. Two cases still need the policy's own conditions:
-    an API server without MutatingAdmissionPolicy, and other people's writes to an object that has the label.
+    For each guard that matches a request, the API server converts the whole object before it evaluates who asks. A selector costs nothing.
     """
-    return {**constraints(*rules), "objectSelector": marked(site)}
+    return {"matchExpressions": [{"key": label, "operator": "Exists"}]} if site.mutating else {}
 
 
-def marked(site: Site) -> Json:
-    """The objectSelector for objects that agents have written."""
-    return {"matchExpressions": [{"key": LABEL_AGENT, "operator": "Exists"}]} if site.mutating else {}
+def in_namespaces(names: Collection[str], operator: str = "In") -> Json:
+    """A namespaceSelector. It selects every namespace if there are too many, or if `*` is one of them."""
+    if "*" in names or len(names) > _MOST_SELECTED:
+        return {}
+    return {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": operator, "values": sorted(names)}]}
 
 
 def resource_in(resources: Sequence[str]) -> str:

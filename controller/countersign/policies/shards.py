@@ -4,16 +4,14 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from countersign.decision.identify import SERVICE_ACCOUNT, is_glob
+from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, is_glob
 from countersign.kube.cel import literal, literals, looked_up, some, table
-from countersign.policies.matching import ADMISSION, Asker, lower, subject_matches
+from countersign.policies.matching import ADMISSION, Asker, is_builtin, lower, subject_matches
 from countersign.resources.types import AgentIdentity, Subject, SubjectKind
 
 SHARD_NAMES: Final = 1_500
 SHARD_LETTERS: Final = 90_000  # the API server allows 100,000 code points in an expression; the rest is for the CEL around the names
 _AROUND: Final = 10  # code points around one entry: brackets, commas, the colon of a map, the question mark of a condition
-_NOBODY: Final = "NOBODY"
-"""Begins each list of usernames, so that there is one that can grow. It equals no username, since the API server compares them in small letters."""
 MAX_SHARDS: Final = 6  # 6 * SHARD_LETTERS, in the webhook configuration and in each policy, stay below etcd's limit of 1.5 MB for an object
 
 
@@ -33,15 +31,16 @@ class Shard:
 
     @property
     def matches(self) -> str:
-        """CEL: whether the requester is one of these agents. The API server evaluates this for all requests, so one list holds all usernames.
+        """CEL: whether the requester is one of these agents. The API server evaluates this for all requests, so one list holds all usernames."""
+        named = [f"{self.asker.lower} in {literals(self.named)}"] if self.named else []
+        return some(*map(self._is_account_in, self.agents_only), *named, *self.others.values())
 
-        A new name only makes the list longer. So the webhook is asked about a new agent at once (tampering/exact.py).
-        """
-        return self.matches_in(literals((_NOBODY, *self.named)))
-
-    def matches_in(self, names: str) -> str:
-        """The same, with a CEL list of the exact usernames."""
-        return some(*map(self._is_account_in, self.agents_only), f"{self.asker.lower} in {names}", *self.others.values())
+    @property
+    def only(self) -> str:
+        """The same, but never one of the cluster's own controllers, whatever an identity names (invariant 9)."""
+        if self.others or not BUILTIN_CONTROLLERS.isdisjoint(self.named):
+            return f"({self.matches}) && !{is_builtin()}"
+        return self.matches
 
     @property
     def table(self) -> str:

@@ -9,7 +9,8 @@ from typing import Final
 
 from countersign.kube.cel import FALSE, TRUE, every, literal, literals, negated, some
 from countersign.kube.document import Json
-from countersign.policies.data import keeps_claim, keeps_disk, retention
+from countersign.kube.terms import NEW
+from countersign.policies import data
 from countersign.policies.matching import covers, is_builtin, is_human, is_machine
 from countersign.policies.objects import (
     AN_AGENT,
@@ -24,13 +25,13 @@ from countersign.policies.objects import (
     condition,
     configuration,
     has_subresource,
+    in_namespaces,
     marked,
     only_agents,
     operation,
     resource_in,
     rules_for,
 )
-from countersign.policies.protected_metadata import keeps_owners
 from countersign.policies.shards import Shard
 from countersign.resources import levels
 from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, KINDS, RUNNING, SCALED, SERVICES, SETTINGS, SHARED, STATEFUL_SETS
@@ -48,16 +49,18 @@ _ROOM: Final = 16_000
 _BEYOND_AGENTS: Final = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
 
 
-def webhook_configuration(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> Guard:
-    """The object named `countersign`; past identities' shards its size grows only with the environments."""
+def webhook_configuration(
+    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment], rules: Sequence[Json]
+) -> Guard:
+    """The object named `countersign`. `rules`: the entries for the table of rules."""
     entries = [_agents(site, index, shard, environments) for index, shard in enumerate(shards)]
-    entries += [*_written(site, shards, environments), _entering(site, shards)] if shards else []
+    entries += [*_written(site, shards, environments), *rules] if shards else []
     entries += _people(site, shards, environments)
     entries += [*_own(site, environments), _approvals(site), _heartbeat(site)]
     return configuration(site, entries)
 
 
-def _entry(
+def entry(
     site: Site, name: str, rules: Sequence[Rule], conditions: Sequence[Json], *, protected: Sequence[str] = (), trial: bool = False
 ) -> Json:
     """`trial`: nothing of what it is asked about is held back by anybody, so without an answer it passes, and soon."""
@@ -85,6 +88,11 @@ def _not_builtin() -> Json:
     return condition("not-a-built-in-controller", negated(is_builtin()))
 
 
+def by_agents(shards: Sequence[Shard]) -> list[Json]:
+    """If the agents' names need several expressions, the webhook itself tells them from others."""
+    return only_agents(shards) or [_not_builtin()]
+
+
 def _singly(site: Site, whole: Sequence[GroupResource]) -> tuple[list[GroupResource], str]:
     """Everyday kinds of which only some objects own data, and CEL: whether a deletion is of one of those, or of another kind.
 
@@ -109,8 +117,8 @@ def _agents(site: Site, index: int, shard: Shard, environments: Sequence[Protect
     leaving = [Rule("", NAMESPACES, ["UPDATE"])] if _by_labels(environments) else []
     rules = [*rules_for([*whole, *singly], ["DELETE"]), *leaving, Rule("apps", ["statefulsets/scale"], ["UPDATE"])]
     matters = some(every(operation("DELETE"), owns_data), _fewer_replicas(), _leaves(environments))
-    conditions = [_not_builtin(), condition(AN_AGENT, shard.matches), condition(MATTERS, matters)]
-    return _entry(site, f"agents-{index}", rules, conditions)
+    conditions = [condition(AN_AGENT, shard.only), condition(MATTERS, matters)]
+    return entry(site, f"agents-{index}", rules, conditions)
 
 
 _SCALING: Final = Rule("apps", [f"{kind.resource}/scale" for kind in SCALED], ["UPDATE"], "Namespaced")
@@ -150,7 +158,7 @@ def _is_balanced(tree: str) -> str:
 
 def _written(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Json]:
     """What agents write that stops something, or may have claims of a StatefulSet deleted: a new one that says so, and autoscalers of any."""
-    drops = some(*(f'{retention("object", when)} == "Delete"' for when in ("whenDeleted", "whenScaled")))
+    drops = some(*(data.deletes(NEW, f"spec.{data.RETENTION}.{when}").cel for when in ("whenDeleted", "whenScaled")))
     # KEDA also scales by an annotation.
     changed = some("oldObject == null", "object.spec != oldObject.spec", "object.metadata.?annotations != oldObject.metadata.?annotations")
     scales = every('object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', changed)
@@ -158,8 +166,8 @@ def _written(site: Site, shards: Sequence[Shard], environments: Sequence[Protect
     rules = [Rule("apps", ["statefulsets"], ["CREATE"]), *rules_for(AUTOSCALERS, ["CREATE", "UPDATE"])]
     rules += rules_for([*SCALED, SERVICES], ["UPDATE"]) if running else []
     matters = some(every(operation("CREATE"), drops), scales, _ends() if running else FALSE)
-    conditions = [_not_builtin(), *only_agents(shards), condition("may-stop-or-drop-claims", matters)]
-    written = {**_entry(site, "agents-claims", rules, conditions), "objectSelector": marked(site)}
+    conditions = [*by_agents(shards), condition("may-stop-or-drop-claims", matters)]
+    written = {**entry(site, "agents-claims", rules, conditions), "objectSelector": marked(site)}
     return [written, *(_scaling(site, shards) if running else [])]
 
 
@@ -168,22 +176,14 @@ def _scaling(site: Site, shards: Sequence[Shard]) -> list[Json]:
 
     In kube-system it passes without an answer: Gardener lets no cluster sleep where a webhook could hold up what runs there (docs/clusters.md).
     """
-    conditions = [_not_builtin(), *only_agents(shards), condition("stops-it", _stops())]
+    conditions = [*by_agents(shards), condition("stops-it", _stops())]
     return [
         {
-            **_entry(site, name, [Rule("apps", ["deployments/scale"], ["UPDATE"])], conditions, trial=inside),
-            "namespaceSelector": {
-                "matchExpressions": [{"key": _NAME_LABEL, "operator": "In" if inside else "NotIn", "values": ["kube-system"]}]
-            },
+            **entry(site, name, [Rule("apps", ["deployments/scale"], ["UPDATE"])], conditions, trial=inside),
+            "namespaceSelector": in_namespaces({"kube-system"}, "In" if inside else "NotIn"),
         }
         for name, inside in (("agents-scaling", False), ("agents-scaling-system", True))
     ]
-
-
-def _entering(site: Site, shards: Sequence[Shard]) -> Json:
-    """`kubectl exec` and `attach`: only the webhook can read the pod."""
-    rule = Rule("", ["pods/attach", "pods/exec"], ["CONNECT"], "Namespaced")
-    return _entry(site, "agents-pods", [rule], [_not_builtin(), *only_agents(shards)])
 
 
 def _by_labels(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEnvironment]:
@@ -235,7 +235,7 @@ def _people(site: Site, shards: Sequence[Shard], environments: Sequence[Protecte
             entries += _beyond_agents(site, f"{name}-trial", whose, trial, tried, beside=strict)
             if more := [kind for kind in _listed(trial) if strict and kind not in _asked_about(site, strict)]:
                 rules = rules_for(more, ["DELETE"], "Namespaced")
-                entries.append(_entry(site, f"{name}-trial-listed", rules, whose, protected=enforced, trial=True))
+                entries.append(entry(site, f"{name}-trial-listed", rules, whose, protected=enforced, trial=True))
     return entries
 
 
@@ -263,8 +263,8 @@ def _beyond_agents(
     inside = [*whose, condition(MATTERS, some(every(owns_data, deleting), _ends() if running else FALSE))]
     trial = holding[0].mode is Mode.AUDIT
     return [
-        _entry(site, name, _cluster_rules(of_cluster, operations), narrowed, trial=trial),
-        _entry(
+        entry(site, name, _cluster_rules(of_cluster, operations), narrowed, trial=trial),
+        entry(
             site,
             f"{name}-inside",
             [*rules_for(_with_status([*_INSIDE, *whole, *running, *singly]), operations, "Namespaced"), *([_SCALING] if running else [])],
@@ -295,8 +295,8 @@ def _with_status(kinds: Sequence[GroupResource]) -> list[GroupResource]:
 
 def _gives_up() -> str:
     """An update after which a controller deletes the object or its contents."""
-    volume = every('request.resource.group == ""', resource_in(["persistentvolumes"]), negated(every(keeps_disk(), keeps_claim())))
-    return every(operation("UPDATE"), some(negated(keeps_owners()), volume, has_subresource("finalize")))
+    volume = every('request.resource.group == ""', resource_in(["persistentvolumes"]), (data.LOSES_DISK | data.LOSES_CLAIM).cel)
+    return every(operation("UPDATE"), some(data.GAINS_OWNER.cel, volume, has_subresource("finalize")))
 
 
 def _held_namespace(environments: Sequence[ProtectedEnvironment], deleting: str) -> str:
@@ -313,10 +313,10 @@ def _own(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]
     deleting = Rule(GROUP, ["agentidentities", "protectedenvironments"], ["DELETE"], "Cluster")
     held, tried = (_held_deletion(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT))
     matters = some(operation("CREATE"), every(operation("UPDATE"), _spec_changed()), every(operation("DELETE"), held))
-    entries = [_entry(site, "own", [writing, deleting], [_not_builtin(), condition(MATTERS, matters)])]
+    entries = [entry(site, "own", [writing, deleting], [_not_builtin(), condition(MATTERS, matters)])]
     if any(each.mode is Mode.AUDIT and each.protect_from in _BEYOND_AGENTS for each in environments):
         only_tried = condition("held-by-a-trial-alone", every(tried, negated(held)))
-        entries.append(_entry(site, "own-trial", [deleting], [_not_builtin(), only_tried], trial=True))
+        entries.append(entry(site, "own-trial", [deleting], [_not_builtin(), only_tried], trial=True))
     return entries
 
 
@@ -341,13 +341,13 @@ def _held_deletion(environments: Sequence[ProtectedEnvironment], mode: Mode) -> 
 
 def _approvals(site: Site) -> Json:
     """The entry matches every requester, since each signer is checked."""
-    return _entry(site, "approvals", [Rule(GROUP, ["approvals"], ["CREATE"], "Cluster")], [])
+    return entry(site, "approvals", [Rule(GROUP, ["approvals"], ["CREATE"], "Cluster")], [])
 
 
 def _heartbeat(site: Site) -> Json:
     """Dry runs of the operator alone, by which it sees what the API server sees of the webhook (operator/outage.py)."""
     dry_run = every("request.?dryRun.orValue(false)", f"request.userInfo.username == {literal(site.operator)}")
-    entry = _entry(
+    made = entry(
         site, HEARTBEAT, [Rule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")], [condition("a-heartbeat", dry_run)]
     )
-    return {**entry, "clientConfig": client(site, f"/{HEARTBEAT}"), "timeoutSeconds": 3}
+    return {**made, "clientConfig": client(site, f"/{HEARTBEAT}"), "timeoutSeconds": 3}

@@ -117,7 +117,6 @@ def build_operator(settings: Settings) -> Operator:
         events=_events(base),
         owners=owners,
         loops=(
-            Upkeep("asked", base.state, (guards,), base.clock, base.metrics, base.registered),
             Upkeep("guards", base.state, holding, base.clock, base.metrics, base.urgent, definitions=definitions),
             Upkeep("records", base.state, telling, base.clock, base.metrics, base.woken),
         ),
@@ -129,9 +128,7 @@ def build_operator(settings: Settings) -> Operator:
 
 
 class _Base:
-    """What most parts need. `urgent` begins a round of what holds agents back, `woken` one of what tells people, `registered` one of what is
-    done at once about new agents and environments.
-    """
+    """What most parts need. `urgent` begins a round of what holds agents back, `woken` one of what tells people."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -149,9 +146,7 @@ class _Base:
         self.watches = Informer(self.api, self.clock, stale_after=settings.stale_after.total_seconds(), brought=by_kopf)
         self.state = WatchedState(self.watches, ClusterStore(settings.cluster_name, settings.page), whole=True)
         self.live = ApiLiveLook(self.api, self.state.snapshot)
-        self.urgent, self.woken, self.registered = asyncio.Event(), asyncio.Event(), asyncio.Event()
-        for plural in ("agentidentities", "protectedenvironments"):
-            self.watches.follow(path_of(plural), lambda *_: self.registered.set())
+        self.urgent, self.woken = asyncio.Event(), asyncio.Event()
         for path in ours:
             self.watches.follow(path, partial(self.statuses.observe, path.rpartition("/")[2]))
         for plural in ClusterStore.plurals():

@@ -17,19 +17,24 @@ from countersign.decision.limits import Bounds
 from countersign.escalation.authorizer.authorize import Authorizing
 from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
 from countersign.escalation.authorizer.endpoint import PATH, authorizing
+from countersign.escalation.posture.ask_authorizers import ApiAccess
+from countersign.escalation.posture.rights_book import RightsBook
+from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.http.posts import Answer, Counters
 from countersign.http.server import Server
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock, SystemClock
 from countersign.processes.settings import Settings
 from countersign.processes.shared import VERSION, build_api
+from countersign.resources.names import DOOR
 from countersign.webhook.apiserver_probe import ApiServerProbe
-from countersign.webhook.app import application
+from countersign.webhook.app import application, reviewing
 from countersign.webhook.change_requests import ApiRequests
+from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.pipeline import Outside, Review
+from countersign.webhook.pipeline import AtTheDoor, Outside, Review
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 
 
@@ -95,7 +100,7 @@ def build_webhook(settings: Settings) -> Webhook:
         certificate=certificate,
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
-        review=Review(outside, judge, opening),
+        review=Review(outside, judge, opening, Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)))),
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
     )
 
@@ -121,7 +126,7 @@ async def _serve(settings: Settings) -> int:
         parts.review,
         parts.metrics,
         ready=[parts.certificate.ready, parts.reach.ready],
-        others=parts.authorizer,
+        others={DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)), **parts.authorizer},
         callers=frozenset(settings.client_names),
     )
     web = Server(app, parts.certificate.context, drain=settings.drain.total_seconds())

@@ -55,6 +55,13 @@ HOME: Final = "https://github.com/ORGANISATION/countersign"
 MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
 """Where people read the manual: on the web, or in their checkout if nobody has published this tree."""
 
+DOOR: Final = "/rules"
+"""The webhook's path for requests that meet a row of rules/table.py."""
+UNANSWERED: Final = "/nothing-was-changed/countersign-does-not-answer/tell-a-human"
+"""Ends the paths for reviews. If the webhook does not answer, the API server shows the path to the agent."""
+ANNOTATION_ANSWERS: Final = f"{GROUP}/answers"
+"""On the webhook's pods: the paths that they answer besides /validate. The operator waits until all pods have it."""
+
 HEARTBEAT: Final = "heartbeat"
 """The entry and the path of the webhook that the operator uses to check whether the API server can reach it."""
 HEARD: Final = "countersign: the webhook answers"

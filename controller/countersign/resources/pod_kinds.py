@@ -9,7 +9,7 @@ BUILT_IN: Final = {
     "apps": ("daemonsets", "deployments", "replicasets", "statefulsets"),
     "batch": ("cronjobs", "jobs"),
 }
-_OF_OTHERS: Final = {
+OF_OTHERS: Final = {
     "argoproj.io": ("cronworkflows", "rollouts", "workflows"),
     "helm.toolkit.fluxcd.io": ("helmreleases",),
     "keda.sh": ("scaledjobs",),
@@ -20,7 +20,7 @@ _OF_OTHERS: Final = {
 }
 REVISIONS: Final = GroupResource("apps", "controllerrevisions")
 RUNS: Final = (
-    *(GroupResource(group, kind) for table in (BUILT_IN, _OF_OTHERS) for group, kinds in table.items() for kind in kinds),
+    *(GroupResource(group, kind) for table in (BUILT_IN, OF_OTHERS) for group, kinds in table.items() for kind in kinds),
     REVISIONS,
 )
 HARMLESS_CAPABILITIES: Final = frozenset(

@@ -232,6 +232,11 @@ class Target:
     uid: str = ""
 
     @property
+    def is_access(self) -> bool:
+        """Whether it is the use of a ServiceAccount, such as `pods/exec`, and no stored object."""
+        return "/" in self.resource
+
+    @property
     def kind(self) -> GroupResource:
         return GroupResource(self.group, self.resource)
 

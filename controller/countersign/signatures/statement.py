@@ -94,6 +94,11 @@ def lost_lines(claims: Sequence[str]) -> tuple[str, ...]:
     return _fitting([_cut(f"claim {name}", ": ", "deleted with it") for name in claims])
 
 
+def value_lines(values: Sequence[tuple[str, Any]]) -> tuple[str, ...]:
+    """Named values, for people."""
+    return _fitting([_cut(name, ": ", canonical(value)) for name, value in values])
+
+
 def _fitting(lines: Sequence[str]) -> tuple[str, ...]:
     shown = list(lines[:MAX_LINES])
     if len(lines) > MAX_LINES:

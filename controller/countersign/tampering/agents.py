@@ -1,11 +1,11 @@
-"""What agents may never do, approved or not. The API server checks it itself, so it also holds while the webhook is down.
+"""Keeps agents from Countersign's own settings, rights and namespace.
 
-Some of it would interfere with Countersign: a mutating webhook can rewrite our objects, a validating one can refuse approvals. A
+These rules are not in the webhook's table, since they must hold while somebody has taken the webhook configuration away.
+Other kinds can interfere with Countersign: a mutating webhook can rewrite our objects, a validating one can refuse approvals. A
 FlowSchema can delay or drop requests before authorization: the operator's repairs, or a reviewer's Approval.
 """
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Final
 
 from countersign.kube.cel import every, literal, literals, negated, some
@@ -20,17 +20,13 @@ from countersign.policies.objects import (
     agents_spec,
     condition,
     constraints,
-    has_subresource,
     policy,
     refusal,
     resource_in,
-    rules_for,
     variable,
 )
 from countersign.policies.shards import Shard
-from countersign.resources.guarded_kinds import DELETIONS, SHARED
 from countersign.resources.names import GROUP
-from countersign.resources.types import ProtectedEnvironment
 
 NAME: Final = "countersign-agents"
 NAME_INSIDE: Final = "countersign-agents-inside"
@@ -42,11 +38,11 @@ _LOGINS: Final = ("authentication.k8s.io", "authorization.k8s.io")
 _ASK: Final = "ask the person you work for to do it."
 
 
-def agent_policies(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Guard]:
-    return [*_by_kind(site, shards, environments), *_inside(site, shards)] if shards else []
+def agent_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
+    return [*_by_kind(site, shards), *_inside(site, shards)] if shards else []
 
 
-def _by_kind(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Guard]:
+def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
     ours = f'request.resource.group == "{GROUP}"'
     rights = f'request.resource.group == "{_RBAC}"'
     flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
@@ -55,12 +51,10 @@ def _by_kind(site: Site, shards: Sequence[Shard], environments: Sequence[Protect
         shards,
         constraints(
             Rule(GROUP, OWN_KINDS, ["CREATE", "UPDATE", "DELETE"]),
-            Rule("", ["namespaces/finalize"], ["UPDATE"]),
             Rule("apiregistration.k8s.io", ["apiservices"], ["CREATE", "UPDATE", "DELETE"]),
             Rule(_RBAC, ["clusterroles", "clusterrolebindings", "roles", "rolebindings"], ["CREATE", "UPDATE", "DELETE"]),
             Rule("flowcontrol.apiserver.k8s.io", _FLOWS, ["CREATE", "UPDATE", "DELETE"]),
             Rule("admissionregistration.k8s.io", _CONFIGURATIONS, ["CREATE", "UPDATE"]),
-            *_statuses(environments),
         ),
         [
             refusal(
@@ -83,14 +77,6 @@ def _by_kind(site: Site, shards: Sequence[Shard], environments: Sequence[Protect
                 negated(every('request.resource.group == "apiregistration.k8s.io"', "variables.agent")),
                 f"Agents may not write APIServices, which can redirect any API to another server: {_ASK}",
             ),
-            refusal(
-                negated(every(has_subresource("status"), "variables.agent")),
-                "Agents may not write the status of this kind, since controllers act on it. Leave that to the controllers.",
-            ),
-            refusal(
-                negated(every(has_subresource("finalize"), "variables.agent")),
-                f"Agents may not finalize namespaces, since that skips the deletion of their contents: {_ASK}",
-            ),
         ],
         variables=[
             variable("name", optional_name()),
@@ -98,18 +84,6 @@ def _by_kind(site: Site, shards: Sequence[Shard], environments: Sequence[Protect
         ],
     )
     return policy(site, NAME, spec)
-
-
-def _statuses(environments: Sequence[ProtectedEnvironment]) -> list[Rule]:
-    """The statuses of Kubernetes' own kinds that are held back: they take owners and finalizers too, and controllers go by them.
-
-    CSI provisioners delete the disk of a volume that is said to be Released (sig-storage-lib-external-provisioner, shouldDelete). A version of a
-    kind that is said to be stored no more can be taken out, and its objects are read no more.
-    """
-    listed = [kind for each in environments for kind in each.resources if "." not in kind.group or kind.group.endswith(".k8s.io")]
-    # Not of Nodes: each kubelet writes that status all the time, and must not wait for a policy.
-    rules = rules_for([*(row.resource for row in DELETIONS if row.resource not in SHARED), *listed], ["UPDATE"])
-    return [replace(rule, resources=[f"{each}/status" for each in rule.resources]) for rule in rules]
 
 
 def _our_rights() -> str:

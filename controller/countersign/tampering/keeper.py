@@ -3,7 +3,7 @@
 The API server's answer to our write is the guard's normal form, with defaults. An event that shows anything else is an attack
 or an accident. We first restore the guard, then report. If the owner is gone, Countersign is being uninstalled, and we restore nothing.
 
-The guards in force accept only the exact webhook configuration (tampering/exact.py). So we retry a new one
+The guards in force accept the webhook configuration only in its frame (tampering/frame.py). So we retry a new frame
 until the API server has loaded the new guards.
 """
 
@@ -11,7 +11,6 @@ import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
@@ -21,7 +20,7 @@ from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundEr
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.owner import OWNER
 from countersign.policies.objects import COLLECTIONS, Guard, root_of
-from countersign.tampering.exact import NOT_AS_WRITTEN, asking_more
+from countersign.tampering.frame import NOT_AS_WRITTEN, as_written
 from countersign.tampering.repairs import Repair, What, differences, lacking, last_writer
 from countersign.tampering.stand_in import stand_ins
 
@@ -31,7 +30,7 @@ _AT_ONCE: Final = 4  # more would take the API server's processors from everybod
 _PAUSE: Final = 0.1  # seconds
 _FORBIDDEN: Final = 403
 _TRIES: Final = 50
-_LOADED: Final = 10  # pauses: the API server loads policies about once a second (k8s.io/apiserver policy/generic/policy_source.go)
+_LOADED: Final = 11  # pauses: the API server loads policies about once a second (k8s.io/apiserver policy/generic/policy_source.go)
 
 _log = logging.getLogger(__name__)
 
@@ -83,29 +82,28 @@ class GuardKeeper:
         self._standing: set[str] = set()
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._tasks: set[asyncio.Task[None]] = set()
-        self._newest: Guard | None = None
-        self._asks_more = False
         self._watches = watches
         for kind in COLLECTIONS:
             watches.follow(root_of(kind), partial(self._hear, root_of(kind)))
 
     async def put_in_force(self, wanted: Sequence[Guard]) -> None:
-        """Write the guards, the last one after all others, and remove those that are no longer wanted.
+        """Write the guards, of which the webhook configuration is the last, and remove those that are no longer wanted.
 
         Raises the first ApiError, once all has been tried; UnableError while the guards are not watched.
         """
         *policies, configuration = wanted
-        await self.ask(self._newest or configuration)
-        room = asyncio.Semaphore(_AT_ONCE)
-        answers = await asyncio.gather(*(self._bring(guard, room) for guard in policies))
-        if self._asks_more:  # so nothing is urgent, and each refused try costs the API server a tenth of a second
-            await asyncio.sleep(_LOADED * self._pause)
+        room, before = asyncio.Semaphore(_AT_ONCE), self._kept.get(configuration.path)
+        if before and self._is_new(configuration) and as_written(before.guard) == as_written(configuration):
+            await self._bring(configuration, room)  # in the same frame it is in force at once
+        changed = [guard for guard in policies if self._is_new(guard)]
+        answers = await asyncio.gather(*(self._bring(guard, room) for guard in changed))
+        loaded = asyncio.get_running_loop().time() + (_LOADED * self._pause if answers and not any(answers) else 0)
         answers = [*answers, await self._bring(configuration, room)]
-        self._newest = None  # whoever came later is in the next round
         if answers[-1] is not None and not await self._still_asks(configuration):
             instead = list(stand_ins(configuration))
             wanted = [*wanted, *instead]
             answers += await asyncio.gather(*(self._bring(guard, room) for guard in instead))
+        await asyncio.sleep(loaded - asyncio.get_running_loop().time())  # the old guards go only once the new ones hold
         failed = next(filter(None, answers), None)
         for path in (self._standing | self._kept.keys()) - {guard.path for guard in wanted}:
             async with self._locks[path]:
@@ -115,30 +113,13 @@ class GuardKeeper:
             raise failed
         self._watches.check({root_of(guard.kind) for guard in wanted})
 
-    async def ask(self, newest: Guard) -> None:
-        """Have the webhook asked at once about what is new in this configuration. The guards in force accept that, and no other change."""
-        self._newest = newest
-        async with self._locks[newest.path]:
-            known = self._kept.get(newest.path)
-            more = asking_more(known.guard, newest) if known else None
-            if known and more and more.body != known.guard.body:
-                with suppress(ApiError):
-                    await self._put_once(more)
-                    self._asks_more = True
-
-    def _with_the_newest(self, configuration: Guard) -> Guard:
-        """It must not forget whom the webhook is asked about already."""
-        more = asking_more(configuration, self._newest) if self._newest else configuration
-        self._asks_more = more.body != configuration.body
-        return more
+    def _is_new(self, guard: Guard) -> bool:
+        return guard.path not in self._kept or self._kept[guard.path].guard.body != guard.body
 
     async def _bring(self, guard: Guard, room: asyncio.Semaphore) -> ApiError | None:
         """Write it if it is new. A guard that is blocked does not block the others."""
         async with room, self._locks[guard.path]:
-            if guard.kind == "ValidatingWebhookConfiguration":
-                guard = self._with_the_newest(guard)
-            known = self._kept.get(guard.path)
-            if known is None or known.guard.body != guard.body:
+            if self._is_new(guard):
                 try:
                     await self._put(guard)
                 except ApiError as error:
@@ -255,7 +236,7 @@ class GuardKeeper:
         return live is not None and not lacking(configuration.body["webhooks"], live.get("webhooks") or [])
 
     async def _drop(self, path: str) -> None:
-        """A guard of another release may bear a name that the chart of this one gives no right to: it keeps nothing else back."""
+        """The chart may give no right to delete a guard of another release. That does not stop the other guards."""
         try:
             await self._remove(path)
         except ApiError as error:

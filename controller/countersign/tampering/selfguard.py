@@ -13,6 +13,7 @@ from typing import Final
 
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.owner import OWNER
+from countersign.policies.data import GAINS_OWNER
 from countersign.policies.matching import USERNAME, optional_name
 from countersign.policies.objects import (
     CONFIGURATION,
@@ -28,9 +29,8 @@ from countersign.policies.objects import (
     refusal,
     resource_in,
 )
-from countersign.policies.protected_metadata import keeps_owners
 from countersign.resources.names import GROUP
-from countersign.tampering.exact import NOT_AS_WRITTEN, as_written
+from countersign.tampering.frame import FRAMES, NOT_AS_WRITTEN, as_written
 
 NAME: Final = "countersign-guards"
 SECOND_NAME: Final = "countersign-guards-2"
@@ -70,6 +70,7 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
             Rule("", ["namespaces"], ["DELETE"], names=[site.namespace]),
         ),
         "matchConditions": [condition("one-of-ours", ours)],
+        "variables": [FRAMES],
         "validations": [
             refusal(
                 some(negated(webhook), by_operator, collected),
@@ -93,11 +94,11 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
             ),
             refusal(
                 some(negated(every(served, operation("CREATE", "UPDATE"))), "!has(object.spec) || !has(object.spec.service)"),
-                f"The API {GROUP} has no server of its own, whoever writes so: leave spec.service out; where it is not yours, a mutating policy or webhook "
+                f"The API {GROUP} has no server of its own: leave spec.service out; where it is not yours, a mutating policy or webhook "
                 "puts it there: remove that.",
             ),
             refusal(
-                some(negated(role), keeps_owners()),
+                some(negated(role), (~GAINS_OWNER).cel),
                 f"The ClusterRole {OWNER} gets no ownerReferences: every guard goes with it. Leave metadata.ownerReferences out.",
             ),
             refusal(

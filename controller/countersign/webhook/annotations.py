@@ -1,5 +1,6 @@
 """The warnings, audit annotations and log fields that go with a decision."""
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from countersign.decision.answer import Answer, Reason
@@ -22,6 +23,11 @@ def with_context(
         audit={**answer.audit, **_audit(who, verdict, reason)},
         chain={**answer.chain, **_chain(who, verdict)},
     )
+
+
+def saying(answer: Answer, chain: Mapping[str, object], audit: Mapping[str, str]) -> Answer:
+    """The answer with more fields for the decision log and the audit log."""
+    return replace(answer, chain={**answer.chain, **chain}, audit={**answer.audit, **audit})
 
 
 def _recognised(who: Actor, answer: Answer, *, dry_run: bool) -> tuple[str, ...]:

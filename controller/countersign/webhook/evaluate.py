@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 from countersign.cluster_state.views import Question
 from countersign.decision.answer import Reason
-from countersign.decision.classify import Deletion, GuardedChange, Relabelling, Setting, gives_up_address, stops
+from countersign.decision.classify import Access, Deletion, GuardedChange, Relabelling, Setting, gives_up_address, stops
 from countersign.decision.coverage import Hold
 from countersign.decision.decide import Facts, Permit, Verdict, Withhold, current_round, decide, holding, may_be_own_work
 from countersign.decision.emergency import glass_faults
@@ -229,6 +229,8 @@ def _namespace(facts: Facts) -> str:
             return target.name if deletion.kind == NAMESPACES else held_in
         case Relabelling(target=target):
             return target.name
+        case Access(target=target):
+            return target.namespace
         case Setting():
             return ""
 

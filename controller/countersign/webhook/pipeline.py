@@ -6,7 +6,7 @@
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -33,7 +33,6 @@ from countersign.decision.confirmation import may_confirm
 from countersign.decision.decide import Permit, Withhold, dry_run_passes, losses_of, operation_of
 from countersign.decision.earlier import ended_before
 from countersign.decision.emergency import lockdown_in
-from countersign.decision.entering import why_closed
 from countersign.decision.identify import Agent
 from countersign.decision.limits import Full
 from countersign.decision.quorum import check, check_target, standing
@@ -46,8 +45,9 @@ from countersign.kube.document import text
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.resources.guarded_kinds import KINDS, NAMESPACES
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import ChangeRequest, Losses, Mode, Target
-from countersign.webhook.annotations import with_context
+from countersign.resources.types import ChangeRequest, Losses, Target
+from countersign.webhook.annotations import saying, with_context
+from countersign.webhook.door import Door, by_rule, refused_at_once
 from countersign.webhook.evaluate import Judge, Judged, Parsers, is_forbidden, must_be_kept, needs_count, question
 from countersign.webhook.just_signed import JustSigned
 from countersign.webhook.open_change_request import Opening, required_signatures
@@ -58,6 +58,8 @@ class Metrics(Protocol):
 
     def unrecorded(self) -> None:
         """A decision could not be recorded, and was refused for it."""
+
+    def refused_by(self, rule: str) -> None: ...
 
     def would_refuse(self, environments: Iterable[str]) -> None:
         """A change is allowed only because these environments are in Audit mode."""
@@ -88,9 +90,10 @@ class Outside:
 
 
 class Review:
-    """The service behind /validate."""
+    """The service behind /validate and /rules."""
 
-    def __init__(self, outside: Outside, judge: Judge, opening: Opening) -> None:
+    def __init__(self, outside: Outside, judge: Judge, opening: Opening, door: Door) -> None:
+        self._door = door
         self._outside = outside
         self._judge = judge
         self._opening = opening
@@ -104,20 +107,22 @@ class Review:
             return str(error)
         return ""
 
-    async def review(self, request: Request, *, deadline: float) -> Answer:
-        """`deadline` is on the clock's monotonic scale, seconds."""
+    async def review(self, request: Request, *, deadline: float, rules: bool = False) -> Answer:
+        """`deadline` is on the clock's monotonic scale, seconds. `rules`: the API server sent it because it meets a row of the table."""
         started = self._outside.clock.monotonic()
-        answer = await self._safely(request, deadline)
+        answer = await self._safely(request, deadline, rules=rules)
         seconds = self._outside.clock.monotonic() - started
         answer = self._recorded(request, answer, seconds)
         self._outside.metrics.decided(allowed=answer.allowed, reason=answer.reason.value, seconds=seconds)
+        if "rule" in answer.audit and not answer.allowed and not request.dry_run:
+            self._outside.metrics.refused_by(answer.audit["rule"])
         if answer.reason is Reason.AUDIT and not request.dry_run:
             self._outside.metrics.would_refuse(answer.audit["environments"].split(","))
         return answer
 
-    async def _safely(self, request: Request, deadline: float) -> Answer:
+    async def _safely(self, request: Request, deadline: float, *, rules: bool) -> Answer:
         try:
-            return await self._answer(request, deadline)
+            return await self._answer(request, deadline, rules=rules)
         except UnableError as error:
             return self._with_requester(request, refusal.unable(str(error)))
         except CountersignError as error:
@@ -149,8 +154,12 @@ class Review:
             return self._with_requester(request, refusal.unable("the decision could not be recorded."))
         return replace(answer, audit={**answer.audit, "log": self._outside.log.position})
 
-    async def _answer(self, request: Request, deadline: float) -> Answer:
+    async def _answer(self, request: Request, deadline: float, *, rules: bool) -> Answer:
         snapshot = self._outside.state.snapshot()
+        if refused := refused_at_once(request, snapshot):  # at both paths, so that nobody is asked to sign for it
+            return refused
+        if rules:
+            return await self._by_rules(request, deadline)
         match classify(request):  # 1
             case NotGuarded():
                 return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
@@ -160,8 +169,8 @@ class Review:
                 return await self._countersigned(request, deadline)
             case Shrinking() as change:
                 return await self._shrinking(request, change, snapshot, deadline)
-            case Entering(pod=pod):
-                return await self._entering(request, pod, deadline)
+            case Entering():
+                return await self._by_rules(request, deadline)
             case Stopping(target=target):
                 return await self._stopping(request, target, snapshot, deadline)
             case (Deletion() | Relabelling() | Setting()) as change:
@@ -189,7 +198,7 @@ class Review:
                     if look.disks and must_be_kept(judged):
                         return _not_kept(request, judged, judged.verdict, look.disks)
                     allowed = with_context(request, judged.facts.snapshot, judged.verdict, judged.findings.warnings)
-                    return _saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {}) if allowed.reason is Reason.AUDIT else allowed
+                    return saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {}) if allowed.reason is Reason.AUDIT else allowed
                 case Withhold() as verdict:
                     answer = await self._withheld(request, judged, verdict, deadline)  # 4
                     if isinstance(answer, Answer):
@@ -271,7 +280,7 @@ class Review:
             return None
         case = refusal.Case(facts.who, request.operation, target, facts.snapshot.cluster.name)
         answer = refusal.drops_claims(case, f"{target.namespace}/{target.name}", lost)
-        return with_context(request, facts.snapshot, Withhold(Reason.FORBIDDEN), answer=answer)
+        return by_rule(with_context(request, facts.snapshot, Withhold(Reason.FORBIDDEN), answer=answer), "DropsClaims")
 
     async def _is_there(self, judged: Judged, deadline: float) -> bool:
         """Check that the target exists before a change request is written: reviews can be forged. Memory has all namespaces."""
@@ -310,24 +319,18 @@ class Review:
             if stateful_set and (lost := dropped(stateful_set, claims, new=change.new is not None)):
                 case = refusal.Case(who, request.operation, change.target, snapshot.cluster.name)
                 answer = refusal.drops_claims(case, f"{owner.namespace}/{owner.name}", lost)
-                return with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=answer)
+                return by_rule(with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=answer), "DropsClaims")
         if change.owned is not None:
             return await self._guarded(request, change.owned, snapshot, deadline)
         if change.stops:
             return await self._stopping(request, change.target, snapshot, deadline)
         return with_context(request, snapshot, Permit(Reason.NOT_GUARDED if isinstance(who, Agent) else Reason.NOT_HELD))
 
-    async def _entering(self, request: Request, pod: Target, deadline: float) -> Answer:
-        """Nobody can sign for it. While all environments are in Audit mode, the sentence is only a warning."""
-        live, seconds = self._outside.live, self._left(deadline, _LOOK_SECONDS)
-        look, found = await asyncio.gather(live.look(Question(), timeout=seconds), live.target(pod, timeout=seconds))
-        snapshot = look.snapshot
-        who = snapshot.directory.identify(request.user)
-        why = why_closed(found, who, snapshot) if isinstance(who, Agent) and found else ""
-        if why and any(each.mode is Mode.ENFORCE for each in snapshot.environments.values()):
-            answer = refusal.forbidden(refusal.Case(who, request.operation, pod, snapshot.cluster.name), why)
-            return with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=answer)
-        return with_context(request, snapshot, Permit(Reason.NOT_GUARDED), (why,) if why else ())
+    async def _by_rules(self, request: Request, deadline: float) -> Answer:
+        found = await self._door.judge(request, timeout=self._left(deadline, _LOOK_SECONDS))
+        if isinstance(found, Answer):
+            return found
+        return by_rule(await self._guarded(request, found.access, found.snapshot, deadline), found.rule)
 
     async def _stopping(self, request: Request, target: Target, snapshot: Snapshot, deadline: float) -> Answer:
         """Judge the request like an update of the object itself. So a signature covers both ways to scale the object to zero."""
@@ -354,10 +357,10 @@ class Review:
         except ApprovalRefused as refused:
             answer = refusal.invalid((str(refused),), refused.fault, refused.signature)
             answer = with_context(request, look.snapshot, Withhold(Reason.INVALID), answer=answer)
-            return _saying(answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value})
+            return saying(answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value})
         self._just_signed.add(approval.change_request)
         answer = with_context(request, look.snapshot, Permit(Reason.ACCEPTED))
-        return _saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
+        return saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
 
     async def _check_target(self, signed: ChangeRequest, deadline: float) -> None:
         """Raises ApprovalRefused if the target was changed after somebody had asked to delete it."""
@@ -375,6 +378,19 @@ class Review:
         return left
 
 
+@dataclass(frozen=True, slots=True)
+class AtTheDoor:
+    """The same service, for the path /rules."""
+
+    service: Review
+
+    def ready(self) -> str:
+        return self.service.ready()
+
+    async def review(self, request: Request, *, deadline: float) -> Answer:
+        return await self.service.review(request, deadline=deadline, rules=True)
+
+
 def _without_context(answer: Answer) -> Answer:
     return replace(answer, audit={"decision": "refuse", "reason": answer.reason.value})
 
@@ -385,10 +401,6 @@ def _not_kept(request: Request, judged: Judged, verdict: Permit, disks: Sequence
     case = refusal.Case(facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name)
     withheld = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)
     return with_context(request, facts.snapshot, withheld, answer=refusal.not_kept(case, verdict.request, disks))
-
-
-def _saying(answer: Answer, chain: Mapping[str, object], audit: Mapping[str, str]) -> Answer:
-    return replace(answer, chain={**answer.chain, **chain}, audit={**answer.audit, **audit})
 
 
 def _counts(losses: Losses | None) -> dict[str, int]:

@@ -46,11 +46,17 @@ class PrometheusMetrics:
             ["environment"],
             registry=self._registry,
         )
+        self._by_rule = Counter(
+            "countersign_rule_refusals_total",
+            "Requests of agents that a rule refused. Without dry runs.",
+            ["rule"],
+            registry=self._registry,
+        )
         self._seconds = Histogram("countersign_decision_seconds", "Time to decide.", buckets=_BUCKETS, registry=self._registry)
-        self._received = Counter("countersign_webhook_requests_total", "Requests to /validate.", registry=self._registry)
+        self._received = Counter("countersign_webhook_requests_total", "Requests to /validate and /rules.", registry=self._registry)
         self._unreadable = Counter(
             "countersign_webhook_unreadable_total",
-            "Requests to /validate that were answered with a 4xx.",
+            "Requests to /validate and /rules that were answered with a 4xx.",
             ["code"],
             registry=self._registry,
         )
@@ -70,6 +76,9 @@ class PrometheusMetrics:
 
     def unrecorded(self) -> None:
         self._unrecorded.inc()
+
+    def refused_by(self, rule: str) -> None:
+        self._by_rule.labels(rule).inc()
 
     def would_refuse(self, environments: Iterable[str]) -> None:
         for environment in environments:

@@ -4,12 +4,12 @@ The guards keep agents away from these accounts: their workloads and tokens, the
 and the roles that would make another account as strong.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, Agent, Directory
+from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, Agent, Directory, exact_username, is_glob
 from countersign.decision.request import UserInfo
 from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.bypasses import BYPASSES, REMOVES, WRITES, Right
@@ -17,7 +17,7 @@ from countersign.escalation.posture.rbac import ANY, Binding, PolicyRule, RoleRe
 from countersign.resources.data_owners import DATA_OWNERS
 from countersign.resources.guarded_kinds import DEFINITIONS, DELETIONS, NAMESPACES
 from countersign.resources.names import GROUP
-from countersign.resources.types import GroupResource
+from countersign.resources.types import AgentIdentity, GroupResource, Subject, SubjectKind
 
 KUBE_SYSTEM: Final = "kube-system"
 """The namespace of the built-in controllers' accounts."""
@@ -53,6 +53,8 @@ _BY_A_CHANGE: Final = (
 _STRONGER: Final = tuple(bypass for bypass in BYPASSES if bypass.stronger)
 LEADING: Final = tuple(right for bypass in _STRONGER if bypass.leads for right in (*bypass.rights, *bypass.also))
 """Rights to take over other accounts of a namespace. They matter if a stronger account lives there."""
+DIRECT: Final = tuple(right for bypass in BYPASSES if bypass.direct for right in (*bypass.rights, *bypass.also) if right.namespaced)
+"""The direct bypasses that a RoleBinding can grant."""
 USUAL: Final = (*_HELD_BACK, *(right for bypass in _STRONGER for right in bypass.rights))
 """Every ordinary role that makes an account stronger than an agent grants at least one of these rights."""
 
@@ -111,6 +113,11 @@ class Strength:
     everywhere: frozenset[str] = frozenset()
     inside: frozenset[str] = frozenset()
     roles: frozenset[Named] = frozenset()
+    far: frozenset[str] = frozenset({KUBE_SYSTEM})
+    """The `deep` namespaces, and those with a stronger account that holds a direct bypass. No signature opens a stronger account there."""
+
+    def has(self, namespace: str, name: str) -> bool:
+        return not self.accounts.isdisjoint({(namespace, name), (namespace, ANY), EVERY})
 
 
 AT_LEAST: Final = Strength()
@@ -118,7 +125,7 @@ AT_LEAST: Final = Strength()
 
 
 @dataclass(frozen=True, slots=True)
-class _Role:
+class StrongRole:
     """The gravest right that a role gives if it is bound in the whole cluster, in any namespace, or in the namespace of a stronger account."""
 
     everywhere: Right
@@ -133,7 +140,7 @@ class _Search:
     An account that can take over other accounts of a namespace only counts as stronger if one of those is stronger.
     """
 
-    roles: Mapping[RoleRef, _Role]
+    roles: Mapping[RoleRef, StrongRole]
     agents: Directory
     order: Mapping[Right, int]
     found: dict[Named, Stronger] = field(default_factory=dict)
@@ -170,7 +177,7 @@ def strength(
 ) -> Strength:
     """Computes it from all roles and bindings of the cluster."""
     rights = (*grave(listed), *LEADING)
-    given = {ref: role for ref, rules in roles.items() if (role := _role(tuple(rules), rights)) is not None}
+    given = {ref: role for ref, rules in roles.items() if (role := role_of(tuple(rules), rights)) is not None}
     search = _Search(given, agents, {right: place for place, right in reversed(list(enumerate(rights)))})
     relevant = [binding for binding in bindings if binding.role in given]
     before = -1
@@ -180,11 +187,14 @@ def strength(
             search.look(binding)
     found = sorted(search.found.values(), key=lambda reason: (search.rank(reason), reason.account))
     namespaces = frozenset(search.namespaces)
+    deep = frozenset({KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.reaches_out)})
+    bypassing = {account for binding in relevant if role_of(tuple(roles[binding.role]), DIRECT) for account in _accounts(binding)}
     return Strength(
+        far=deep | {namespace for namespace, _ in bypassing & search.found.keys()},
         found=tuple(found),
         accounts=BUILT_IN | search.found.keys(),
         namespaces=namespaces,
-        deep=frozenset({KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.reaches_out)}),
+        deep=deep,
         everywhere=frozenset(ref.name for ref in given if not ref.namespace),
         inside=frozenset(ref.name for ref, role in given.items() if not ref.namespace and role.inside),
         roles=frozenset(
@@ -196,13 +206,13 @@ def strength(
 
 
 @lru_cache(maxsize=16_384)
-def _role(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> _Role | None:
+def role_of(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> StrongRole | None:
     """None if the role gives none of the rights. Cached, since many roles have the same rules, and few of them change."""
     given = sorted({place for rule in rules for place, right in _near(rule, rights) if _gives(rule, right)})
     if not given:
         return None
     found = [rights[place] for place in given]
-    return _Role(
+    return StrongRole(
         everywhere=found[0],
         inside=next((right for right in found if right.namespaced and right not in LEADING), None),
         leading=next((right for right in found if right in LEADING), None),
@@ -233,6 +243,33 @@ def _gives(rule: PolicyRule, right: Right) -> bool:
 def _names(rule: PolicyRule, resource: str) -> bool:
     _, slash, sub = resource.partition("/")
     return resource in rule.resources or (bool(slash) and f"*/{sub}" in rule.resources)
+
+
+def agent_accounts(identities: Iterable[AgentIdentity]) -> set[Named]:
+    """The ServiceAccounts that may be agents."""
+    return {
+        (namespace, exact_username(subject).rpartition(":")[2].lower() or ANY)
+        for identity in identities
+        for subject in identity.subjects
+        for namespace in _namespaces_of(subject)
+    }
+
+
+def _namespaces_of(subject: Subject) -> Collection[str]:
+    """The namespaces whose ServiceAccounts a subject may match; `*` for all."""
+    match subject.kind:
+        case SubjectKind.SERVICE_ACCOUNT:
+            return (subject.namespace,)
+        case SubjectKind.GROUP:
+            if subject.name in (_ACCOUNTS, "system:authenticated"):
+                return ("*",)
+            return (subject.name.removeprefix(f"{_ACCOUNTS}:"),) if subject.name.startswith(f"{_ACCOUNTS}:") else ()
+        case SubjectKind.USER:
+            fixed = subject.name.partition("*")[0].partition("?")[0]
+            namespace, colon, _ = fixed.removeprefix(SERVICE_ACCOUNT).partition(":")
+            if fixed.startswith(SERVICE_ACCOUNT) and colon:
+                return (namespace,)
+            return ("*",) if is_glob(subject.name) and (fixed.startswith(SERVICE_ACCOUNT) or SERVICE_ACCOUNT.startswith(fixed)) else ()
 
 
 def _accounts(binding: Binding) -> Iterable[Named]:

@@ -2,18 +2,24 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
-from countersign.decision.identify import Directory
-from countersign.escalation.posture.rbac import ANY
-from countersign.escalation.posture.report import Rights
-from countersign.escalation.posture.strength import EVERY, Strength, strength
+from countersign.decision.identify import SERVICE_ACCOUNT, Directory
+from countersign.decision.request import UserInfo
+from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.assess import account_groups
+from countersign.escalation.posture.bypasses import Right
+from countersign.escalation.posture.rbac import ANY, RbacRequest
+from countersign.escalation.posture.report import Authorizers, Rights
+from countersign.escalation.posture.strength import DIRECT, EVERY, KUBE_SYSTEM, LEADING, USUAL, Strength, strength
+from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
 from countersign.resources.types import AgentIdentity, ProtectedEnvironment
 
 SHOWN: Final = 20
 _ANY: Final = frozenset({ANY})
-UNREADABLE: Final = Strength((), frozenset({EVERY}), _ANY, _ANY, _ANY, _ANY, frozenset({EVERY}))
+UNREADABLE: Final = Strength((), frozenset({EVERY}), _ANY, _ANY, _ANY, _ANY, frozenset({EVERY}), _ANY)
 """Used while roles and bindings cannot be read: every account may be stronger."""
 
 
@@ -47,3 +53,38 @@ class Strengths:
         found = [reason.sentence for reason in (self._last[1].found if self._last else ()) if reason.account[0] != self._our_namespace]
         more = len(found) - SHOWN
         return [*found[:SHOWN], *([f"and {more} more"] if more > 0 else [])]
+
+
+class LiveStrengths:
+    """The same for the webhook, which allows nothing from memory alone."""
+
+    def __init__(self, rights: Rights, authorizers: Authorizers) -> None:
+        self._rights = rights
+        self._strengths = Strengths(rights, "")
+        self._authorizers = authorizers
+        self._computing = asyncio.Lock()
+
+    async def of(self, snapshot: Snapshot) -> Strength:
+        """Raises UnableError."""
+        if self._rights.known() is None:
+            raise UnableError(f"roles and bindings are not known ({self._rights.fault or 'they are still being listed'}).")
+        async with self._computing:
+            return await self._strengths.now(tuple(snapshot.identities.values()), tuple(snapshot.environments.values()))
+
+    async def checked(self, known: Strength, namespace: str, name: str) -> Strength:
+        """Ask the API server's authorizers about one account. A right that memory does not explain may lead anywhere. Raises UnableError."""
+        is_known = known.has(namespace, name)
+
+        def where(right: Right) -> str:
+            if not right.namespaced:
+                return ""
+            is_at_home = right in DIRECT if is_known else right not in LEADING or namespace in known.namespaces
+            return namespace if is_at_home else KUBE_SYSTEM
+
+        user = UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
+        questions = [RbacRequest(right.verbs[0], right.group, resource, where(right)) for right in USUAL for resource in right.resources]
+        try:
+            answers = await asyncio.gather(*(self._authorizers.allowed(user, each) for each in questions))
+        except ApiError as error:
+            raise UnableError(f"the rights of {namespace}/{name} could not be read ({error}).") from error
+        return replace(known, accounts=known.accounts | {(namespace, name)}, far=known.far | {namespace}) if any(answers) else known

@@ -8,18 +8,18 @@ from countersign.decision.identify import Directory
 from countersign.escalation.posture.rbac import Rbac
 from countersign.escalation.posture.rbac_objects import parse_binding, parse_role
 from countersign.escalation.posture.strength import strength
-from countersign.operator.guards import guards
 from countersign.resources.names import LABEL_AGENT
 from tests.policies._cluster import ALICE, DEFAULT, IDENTITIES, KIRO, SITE
 from tests.support.admission import refusals
 from tests.support.daily import JOBS, RBAC, SETTING
+from tests.support.door import guards
 
 
 class Cluster:
     """Knows who may do what. What is written about that counts from the next request on, whoever wrote it."""
 
     def __init__(self):
-        self.roles = {}
+        self.roles, self.written = {}, {}
         self.bindings = []
         for step in SETTING:
             self.take(step)
@@ -32,7 +32,7 @@ class Cluster:
     def take(self, step):
         if step.resource in ("roles", "clusterroles"):
             ref, rules = parse_role(step.object)
-            self.roles[ref] = rules
+            self.roles[ref], self.written[ref] = rules, step.object
         else:
             self.bindings.append(parse_binding(step.object))
 
@@ -40,7 +40,8 @@ class Cluster:
         new = step.object
         if new and "/" not in step.resource:  # the label that our mutating policy puts on what agents write
             new = {**new, "metadata": {**new["metadata"], "labels": {LABEL_AGENT: "kiro"}}}
-        said = refusals(self.guards, replace(step, user=user, object=new, rbac=Rbac(self.roles, self.bindings)))
+        read = self.written.get(parse_binding(new).role) if step.resource.endswith("bindings") else {}
+        said = refusals(self.guards, replace(step, read=read, user=user, object=new, rbac=Rbac(self.roles, self.bindings)))
         if step.group == RBAC:
             self.take(step)
             self.guards = self.compiled()

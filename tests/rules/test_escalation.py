@@ -1,26 +1,25 @@
-"""What the policies say to an agent that would become somebody stronger, and that they say nothing to anybody else."""
+"""What the rules say to an agent that would become somebody stronger, and that they say nothing to anybody else."""
 
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
-from countersign.decision.entering import reaches_node
-from countersign.escalation.policies.powers import CHECKS_A_POLICY, LETTERS, among, checks, one_of
 from countersign.escalation.posture.strength import AT_LEAST, EVERY, KUBE_SYSTEM, Strength
-from countersign.operator.guards import guards
 from countersign.resources.names import GROUP, LABEL_AGENT
 from countersign.resources.types import Mode
+from countersign.rules.row import Known
 from tests.policies import _hardened as hardened
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, deployment, thing
 from tests.policies._hardened import ask as asking
-from tests.support.admission import refusals
+from tests.support.admission import at_the_door, refusals
 from tests.support.cel import evaluate
+from tests.support.door import guards
 
 STRENGTH = Strength(
     accounts=AT_LEAST.accounts | {("shop", "known"), ("ops", "*")},
     namespaces=frozenset({KUBE_SYSTEM, "shop", "ops"}),
     deep=frozenset({KUBE_SYSTEM, "ops"}),
+    far=frozenset({KUBE_SYSTEM, "shop", "ops"}),
     everywhere=frozenset({"strong", "runs"}),
     inside=frozenset({"strong"}),
     roles=frozenset({("shop", "strong")}),
@@ -36,7 +35,24 @@ def ask(operation, resource, new=None, old=None, **more):
     return asking(operation, resource, new, old, **more)
 
 
-is_refused, passes = partial(hardened.is_refused, built=ALL), partial(hardened.passes, built=ALL)
+WITHOUT_THE_DOOR = [guards(replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), strength=STRENGTH) for why in ("older_webhooks", "sleeps")]
+
+
+def is_refused(asked, *words, built=ALL):
+    """Also by the policies that take the webhook's place."""
+    hardened.is_refused(asked, *words, built=built)
+    if built is ALL and (asked.operation != "CONNECT" or not asked.read):  # an older webhook reads the pod itself
+        for each in WITHOUT_THE_DOOR:
+            hardened.is_refused(asked, built=each)
+
+
+def passes(asked):
+    """Also while no webhook answers, except for `exec`."""
+    for each in (ALL, *WITHOUT_THE_DOOR):
+        hardened.passes(asked, built=each)
+    assert set(at_the_door(ALL, asked)) <= {"agents-pods"}
+
+
 RBAC, CERTIFICATES = "rbac.authorization.k8s.io", "certificates.k8s.io"
 
 
@@ -75,8 +91,8 @@ class TestCredentials:
 
     @pytest.mark.parametrize("way", ["pods/exec", "pods/attach"])
     def test_entering_pods_where_an_account_lives_that_reaches_out(self, way):
-        for place in ("ops", KUBE_SYSTEM):
-            is_refused(ask("CONNECT", way, {}, name="web-1", place=place), "may not enter pods")
+        is_refused(ask("CONNECT", way, {}, name="web-1", place="ops"), "may not enter pods")
+        is_refused(ask("CONNECT", way, {}, name="web-1", place=KUBE_SYSTEM), "Waits for signatures")
         passes(ask("CONNECT", way, {}, name="web-1"))
 
     def test_ports_are_nobodys_account_but_for_the_control_planes(self):
@@ -129,7 +145,7 @@ class TestNodes:
         is_refused(ask("CREATE", "deployments", deployment(**pod), group="apps"), "reach into the node")
         scaled = ask("UPDATE", "deployments", deployment(1, **pod), deployment(2, **pod), group="apps")
         passes(scaled)
-        assert reaches_node(pod), "nor may they enter one"
+        is_refused(ask("CONNECT", "pods/exec", {}, read=thing(spec=pod)), "reach into their node")
 
     def test_a_debugging_container_that_does(self):
         before = thing(spec={"containers": []})
@@ -141,7 +157,7 @@ class TestNodes:
         volumes = [{"name": "v", "emptyDir": {}}, {"name": "c", "configMap": {"name": "c"}}]
         pod = {"containers": [{"name": "a", "securityContext": context}], "volumes": volumes}
         passes(ask("CREATE", "pods", thing(spec=pod)))
-        assert not reaches_node(pod)
+        passes(ask("CONNECT", "pods/exec", {}, read=thing(spec=pod)))
 
 
 STRONG = {
@@ -177,10 +193,9 @@ CARRIERS = {
 class TestAccounts:
     @pytest.mark.parametrize("right", STRONG.values(), ids=STRONG)
     def test_a_stronger_account_runs_nothing_of_an_agents(self, right):
-        asked = ask("CREATE", "deployments", deployment(serviceAccountName="strong"), group="apps", rights=frozenset({right}))
-        is_refused(asked, "ServiceAccount")
-        default = ask("CREATE", "deployments", deployment(), group="apps", rights=frozenset({right}))
-        is_refused(default, "ServiceAccount")
+        """The webhook asks for each usual right, also if its memory does not have the account yet."""
+        for body in (deployment(serviceAccountName="strong"), deployment()):
+            assert "may not run anything under" in ALL.answer(ask("CREATE", "deployments", body, group="apps", rights=frozenset({right})))
 
     @pytest.mark.parametrize("resource", CARRIERS)
     def test_whatever_carries_the_pod(self, resource):
@@ -210,34 +225,27 @@ class TestAccounts:
     def test_another_agents_account_is_no_stronger_one_but_another_agent(self):
         body = deployment(serviceAccountName="anyone")
         [said] = refusals(ALL, ask("CREATE", "deployments", body, group="apps", place="robots", rights=frozenset(STRONG.values())))
-        assert "Agents may not act as another agent" in said
+        assert "under another agent" in said
 
     def test_one_that_the_operator_has_found(self):
         """By rights in other namespaces, or rarer ones, which the authorizer is not asked about."""
         is_refused(ask("CREATE", "pods", thing(spec={"serviceAccountName": "known", "containers": []})), "ServiceAccount")
         is_refused(ask("CREATE", "pods", thing(spec={"serviceAccountName": "any", "containers": []}), place="ops"), "ServiceAccount")
 
-    def test_the_questions_fit_the_api_servers_budget(self):
-        assert len(checks()) <= CHECKS_A_POLICY
-        assert CHECKS_A_POLICY * 350_000 < 10_000_000
-
     def test_where_nothing_is_enforced_yet_agents_are_only_warned(self):
         built = guards(SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), strength=STRENGTH)
-        bound = [guard.body["spec"] for guard in built if guard.kind == "ValidatingAdmissionPolicyBinding"]
-        warning = {spec["policyName"] for spec in bound if spec["validationActions"] == ["Warn", "Audit"]}
-        assert warning == {
-            "countersign-agents-borrowing",
-            "countersign-agents-escalation",
-            "countersign-agents-credentials",
-            "countersign-leaving",
-        }
-        assert {"policyName": "countersign-agents", "validationActions": ["Deny"]} in bound
+        assert refusals(built, ask("CREATE", "deployments", deployment(serviceAccountName="known"), group="apps")) == []
+        assert refusals(built, ask("UPDATE", "deployments/status", deployment(), deployment(), group="apps"))
+
+
+LETTERS = 1000
+KNOWN = Known(AT_LEAST, (), (), LETTERS)
 
 
 class TestManyNames:
     def test_too_many_make_it_wider_never_narrower(self):
         def found(names, home, name):
-            return bool(evaluate(among(names, "home", "name"), home=home, name=name))
+            return bool(evaluate(KNOWN.among(names, "name"), request={"namespace": home}, name=name))
 
         few = {("a", "x"), ("b", "*")}
         assert [found(few, *each) for each in (("a", "x"), ("b", "y"), ("a", "y"), ("c", "x"))] == [True, True, False, False]
@@ -248,9 +256,9 @@ class TestManyNames:
         assert found({EVERY}, "other", "app")
 
     def test_namespaces(self):
-        assert not evaluate(one_of({"a", "b"}, "text"), text="c")
+        assert not evaluate(KNOWN.one_of({"a", "b"}, "text"), text="c")
         for names in ({"a", "*"}, {f"team-{number}" for number in range(LETTERS // 5)}):
-            assert evaluate(one_of(names, "text"), text="c")
+            assert evaluate(KNOWN.one_of(names, "text"), text="c")
 
 
 def rule(group, resource, *verbs):
@@ -286,6 +294,7 @@ def binding(kind, name, *subjects):
     return {"metadata": {"name": "b"}, "roleRef": {"kind": kind, "name": name}, "subjects": list(subjects)}
 
 
+ROLES = {"strong": role(DANGEROUS["claims"]), "runs": role(DANGEROUS["pods"])}
 APP = {"kind": "ServiceAccount", "name": "app", "namespace": "shop"}
 KIROS = {"kind": "ServiceAccount", "name": "kiro", "namespace": "agents"}
 EVERYBODY = {"kind": "Group", "name": "system:authenticated"}
@@ -314,15 +323,17 @@ class TestRights:
 
     def test_binding_a_role(self):
         def bound(name, *subjects, old=None):
-            return ask("UPDATE" if old else "CREATE", "rolebindings", binding("Role", name, *subjects), old, group=RBAC)
+            return ask(
+                "UPDATE" if old else "CREATE", "rolebindings", binding("Role", name, *subjects), old, group=RBAC, read=ROLES.get(name)
+            )
 
         for subject in (APP, EVERYBODY, {"kind": "User", "name": "mallory"}):
             is_refused(bound("strong", subject), "rights")
             passes(bound("weak", subject))
         is_refused(bound("strong", KIROS, APP), "rights")
         is_refused(bound("strong", KIROS, APP, old=binding("Role", "strong", KIROS)), "rights")
-        passes(bound("strong", KIROS))
-        passes(bound("strong", {"kind": "Group", "name": "ai-agents"}))
+        hardened.passes(bound("strong", KIROS), built=ALL)
+        hardened.passes(bound("strong", {"kind": "Group", "name": "ai-agents"}), built=ALL)
         passes(bound("strong", APP, old=binding("Role", "strong", APP)))
         passes(bound("none", APP))
         passes(bound("strong"))
@@ -330,15 +341,17 @@ class TestRights:
     def test_binding_a_cluster_role(self):
         def bound(name, place):
             resource = "rolebindings" if place else "clusterrolebindings"
-            return ask("CREATE", resource, binding("ClusterRole", name, APP), group=RBAC, place=place)
+            return ask("CREATE", resource, binding("ClusterRole", name, APP), group=RBAC, place=place, read=ROLES.get(name))
 
         for place in ("", "shop", "quiet"):
-            is_refused(bound("strong", place), "to bind it")
+            is_refused(bound("strong", place), "may not bind")
             passes(bound("view", place))
-        is_refused(bound("runs", ""), "to bind it")
-        is_refused(bound("runs", "shop"), "to bind it")
+        is_refused(bound("runs", ""), "may not bind")
+        is_refused(bound("runs", "shop"), "may not bind")
         passes(bound("runs", "quiet"))
 
     def test_below_kubernetes_1_36_nothing_marks_agents_writes_and_all_are_looked_at(self):
         older = guards(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH)
-        is_refused(asking("CREATE", "rolebindings", binding("Role", "strong", APP), group=RBAC), "rights", built=older)
+        is_refused(
+            asking("CREATE", "rolebindings", binding("Role", "strong", APP), group=RBAC, read=ROLES["strong"]), "rights", built=older
+        )

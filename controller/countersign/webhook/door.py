@@ -1,0 +1,113 @@
+"""Finds the rule that has something against an agent's request (rules/table.py), and reads what the rule must know."""
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from countersign.cluster_state.views import LiveLook, Question
+from countersign.decision import refusal
+from countersign.decision.answer import Answer, Reason
+from countersign.decision.classify import Access
+from countersign.decision.decide import Permit, Withhold
+from countersign.decision.identify import Agent
+from countersign.decision.request import Request
+from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.stronger_accounts import LiveStrengths
+from countersign.kube.errors import UnableError
+from countersign.resources.guarded_kinds import NAMESPACES
+from countersign.resources.types import Mode, Target
+from countersign.rules.accounts import agent_of, home_of, user_of
+from countersign.rules.row import Case, Finding, Row, variables
+from countersign.rules.table import RULES
+from countersign.webhook.annotations import saying, with_context
+
+_UNREGISTERED = "People can sign only for a registered agent. Ask the person you work for to register you: kubectl countersign add agent"
+
+
+@dataclass(frozen=True, slots=True)
+class Signable:
+    """The request passes if people have signed for it."""
+
+    rule: str
+    access: Access
+    snapshot: Snapshot
+
+
+def refused_at_once(request: Request, snapshot: Snapshot) -> Answer | None:
+    """The refusal by a rule that needs nothing but the request."""
+    if agent_of(request.user, snapshot) is None:
+        return None
+    row = next((row for row in RULES if row.judge is None and row.meets(request) and _refuses(row, snapshot)), None)
+    return _against(request, snapshot, row, row.says) if row else None
+
+
+class Door:
+    def __init__(self, live: LiveLook, strengths: LiveStrengths) -> None:
+        self._live = live
+        self._strengths = strengths
+
+    async def judge(self, request: Request, *, timeout: float) -> Answer | Signable:
+        """Judge after a live look (invariant 6). Raises UnableError."""
+        rows = [row for row in RULES if row.meets(request)]
+        try:
+            async with asyncio.timeout(timeout):
+                look = await self._live.look(Question(namespace=home_of(request.user)), timeout=timeout)
+                return await self._judge(request, rows, look.snapshot, timeout)
+        except TimeoutError as error:
+            raise UnableError("reading the rights of the account took too long.") from error
+
+    async def _judge(self, request: Request, rows: Sequence[Row], snapshot: Snapshot, timeout: float) -> Answer | Signable:
+        if not rows:  # a newer operator may know more rules
+            answer = refusal.unknown(f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry.")
+            return with_context(request, snapshot, Withhold(Reason.UNKNOWN), answer=answer)
+        who = agent_of(request.user, snapshot)
+        if who is None:
+            return with_context(request, snapshot, Permit(Reason.NOT_HELD))
+        if refused := refused_at_once(request, snapshot):
+            return refused
+        for row in rows:
+            match await self._finding(row, request, who, snapshot, timeout):
+                case str() as sentence:
+                    return _against(request, snapshot, row, sentence)
+                case Access() if not isinstance(snapshot.directory.identify(request.user), Agent):
+                    return _against(request, snapshot, row, _UNREGISTERED)
+                case Access() as access:
+                    return Signable(row.name, access, snapshot)
+                case None:
+                    continue
+        return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
+
+    async def _finding(self, row: Row, request: Request, who: Agent, snapshot: Snapshot, timeout: float) -> Finding:
+        if row.judge is None:
+            return row.says
+        read = await self._live.target(row.reads(request), timeout=timeout) if row.reads else None
+        account = row.account.of(variables(request, read)) if row.account else ""
+        if row.account and not account:
+            return None
+        case = Case(request, who, snapshot, await self._strengths.of(snapshot), read, account)
+        finding = row.judge(case)
+        if isinstance(finding, str) or not account or agent_of(user_of(request.namespace, account), snapshot):
+            return finding
+        return row.judge(replace(case, strength=await self._strengths.checked(case.strength, request.namespace, account)))
+
+
+def _refuses(row: Row, snapshot: Snapshot) -> bool:
+    return row.in_audit or any(each.mode is Mode.ENFORCE for each in snapshot.environments.values())
+
+
+def _against(request: Request, snapshot: Snapshot, row: Row, sentence: str) -> Answer:
+    """A refusal. While all environments are in Audit mode, most rules only warn."""
+    if _refuses(row, snapshot):
+        within = "" if request.kind == NAMESPACES else request.namespace
+        resource = request.resource + ("/token" if request.subresource == "token" else "")
+        target = Target(request.group, request.version, resource, request.target_name, within)
+        case = refusal.Case(snapshot.directory.identify(request.user), request.operation, target, snapshot.cluster.name)
+        answer = with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=refusal.forbidden(case, sentence))
+    else:
+        trying = tuple(snapshot.environments.values())
+        answer = with_context(request, snapshot, Permit(Reason.AUDIT if trying else Reason.NOT_HELD, trying), (sentence,))
+    return by_rule(answer, row.name)
+
+
+def by_rule(answer: Answer, rule: str) -> Answer:
+    return saying(answer, {"rule": rule}, {"rule": rule})
