@@ -428,7 +428,7 @@ rules:
   - countersign-makers
   - countersign-records
   verbs: [patch, delete]
-# Two policies have two bindings.
+# Some of these names are those of earlier versions, whose guards it removes.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicybindings]
   resourceNames: [countersign-agents-borrowing-1, countersign-agents-data-1, countersign-agents-escalation-1, countersign-makers-1]
@@ -482,6 +482,9 @@ rules:
   - countersign-stand-in-agents-4
   - countersign-stand-in-agents-5
   - countersign-stand-in-agents-claims
+  - countersign-stand-in-agents-credentials
+  - countersign-stand-in-agents-data
+  - countersign-stand-in-agents-escalation
   - countersign-stand-in-agents-pods
   - countersign-stand-in-agents-scaling
   - countersign-stand-in-approvals
@@ -491,7 +494,7 @@ rules:
   - countersign-stand-in-people
   - countersign-stand-in-people-inside
   verbs: [patch, delete]
-# One of each for a shard of agents.
+# The policies for all marks, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingadmissionpolicies
@@ -707,6 +710,16 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get]
+# Which accounts are stronger than an agent, and which roles would make one so.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles, roles]
+  verbs: [get, list, watch]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings, rolebindings]
+  verbs: [list, watch]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 # By whom the API servers verify its certificate.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
@@ -1131,6 +1144,7 @@ spec:
         sidecar.istio.io/inject: "false"
         app.kubernetes.io/component: webhook
       annotations:
+        kube-countersign.dev/answers: /rules
         linkerd.io/inject: disabled
     spec:
       serviceAccountName: countersign-webhook

@@ -18,7 +18,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.bench import bystanders, in_force, refusals, tamper
+from tests.bench import bystanders, in_force, memory, refusals, tamper
 from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_megabytes, server
 from tests.bench.reviews import Review, reviews
 from tests.bench.world import ENVIRONMENTS, IDENTITIES
@@ -81,11 +81,12 @@ def main(names: Sequence[str]) -> int:
         "refusals": refusals.main,
         "in-force": in_force.main,
         "bystanders": bystanders.main,
+        "memory": memory.main,
         "tamper": tamper.main,
     }
     with redirect_stdout(Both()) as printed:
         print(f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}")
-        missed = max([known[name]() for name in names or ("decisions", "refusals", "in-force", "bystanders")])
+        missed = max([known[name]() for name in names or ("decisions", "refusals", "in-force", "memory", "bystanders")])
     if not names:
         PAGE.write_text(written(PAGE.read_text(), printed.getvalue()))
     return missed

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from itertools import permutations
 from pathlib import Path
 
 from tests.controlplane import kubeconfig, people, up
@@ -25,7 +26,7 @@ from tests.controlplane.progress import Progress
 
 REQUESTS = int(os.environ.get("BENCH_REQUESTS", "300"))  # of each kind, to each control plane
 AGENTS = 20
-GOALS = {"configmaps": 1.03, "deployments": 1.10}
+GOALS = {"configmaps": 1.03, "deployments": 1.08}
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"
@@ -68,14 +69,14 @@ def main() -> int:
 
 
 @contextmanager
-def plane(name: str, progress: Progress) -> Iterator[Plane]:
+def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane]:
     """A control plane of its own; Countersign is in force on any whose name does not begin with `bare`."""
     layout = Layout(ROOT / f".cluster-bench-{name}")
     try:
         up.up(layout, "local", progress, bare=name.startswith("bare"))
         with Api(kubeconfig.load(layout.kubeconfig)) as admin, Api(kubeconfig.load(layout.user("alice"))) as person:
             if not name.startswith("bare"):
-                for number in range(AGENTS):
+                for number in range(agents):
                     admin.create(path("agentidentities"), people.identity(f"agent-{number}"))
             if name == _FLOOR:
                 admin.create(path("mutatingadmissionpolicies"), manifest("MutatingAdmissionPolicy", "floor", _POLICY))
@@ -115,11 +116,13 @@ def steps() -> Mapping[str, Step]:
 def _run(planes: Sequence[Plane], kinds: Mapping[str, Step], count: int) -> dict[tuple[str, str], Paid]:
     idle = _idle(planes)
     paid = {}
+    # In every order: a control plane that is asked twice in a row, or after a busy one, answers at another speed.
+    orders = list(permutations(planes))
     for kind, step in kinds.items():
         times: dict[str, list[float]] = {each.name: [] for each in planes}
         before, start = {each.name: _cpu(each.process) for each in planes}, time.perf_counter()
         for number in range(count):
-            for each in planes if number % 2 else reversed(planes):
+            for each in orders[number % len(orders)]:
                 began = time.perf_counter()
                 answer = step(each.person, number)
                 times[each.name].append((time.perf_counter() - began) * 1000)

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 from tests.chaos import report
 from tests.chaos.faults import FAULTS, Fault, Stage
-from tests.chaos.ledger import Ledger
+from tests.chaos.ledger import Ledger, Verdict
 from tests.chaos.load import PRECIOUS, WORKPLACE, Load
 from tests.chaos.nodes import Nodes
 from tests.chaos.outages import Outages
@@ -91,6 +91,8 @@ def _is_there(cluster: Cluster, name: str, uid: str) -> bool:
 
 def during(fault: Fault, stage: Stage, progress: Progress) -> Row:
     """One fault under load, until everything is as it was."""
+    if fault.prepare:
+        fault.prepare(stage.cluster)
     ledger = Ledger(touches_server=fault.touches_server)
     whole: float | None = None
     failed = ""
@@ -106,6 +108,11 @@ def during(fault: Fault, stage: Stage, progress: Progress) -> Row:
         except HarnessError as error:
             failed = str(error)
         time.sleep(LEAD)
+    if fault.touches_server:
+        server, ours = (
+            max((each.ended for each in ledger.asked if each.verdict is verdict), default=0) for verdict in (Verdict.SERVER, Verdict.UNABLE)
+        )
+        progress.say(f"  guarded requests were decided again {max(0, ours - (server or begun)):.1f} s after the API server was back")
     row = report.row(fault.name, ledger, begun=begun, whole=whole, gentle=fault.gentle, within=fault.within)
     row.complaints.extend([*load.failures, *([failed] if failed else [])])
     _keep(fault, ledger, begun)

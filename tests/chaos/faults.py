@@ -2,11 +2,14 @@
 
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
 import httpx
 
+from countersign.resources.names import DOOR
+from tests.chaos import earlier
 from tests.chaos.nodes import Nodes, conditions
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import ApiError, path
@@ -56,12 +59,31 @@ class Fault:
     gentle: bool = False
     touches_server: bool = False
     within: float = 60.0
+    prepare: Callable[[Cluster], object] | None = None
 
 
 def _upgrade(stage: Stage) -> None:
     """Another value: both Deployments are rolled."""
     layout = stage.cluster.paths
     chart.install(layout, layout.bin / "helm", chart.merged(chart.values(layout), {"requestTTL": "23h"}))
+
+
+def _back_and_forth(stage: Stage) -> None:
+    def asks_about_rules() -> bool:
+        return f"{DOOR}/" in str(stage.cluster.api.get(path("validatingwebhookconfigurations", "countersign")))
+
+    earlier.install(stage.cluster)
+    stage.wait_whole()
+    of_old = path("validatingadmissionpolicies", "countersign-agents-borrowing")
+    waiting.until(lambda: stage.cluster.api.exists(of_old), "the earlier operator was to write its guards", timeout=120)
+    stage.wait_operator()
+    stage.cluster.helm("admin", "rollback", chart.RELEASE, "--namespace", NAMESPACE).check_returncode()
+    waiting.until(asks_about_rules, "the webhook was to be asked about the rules again", timeout=180, pause=0.5)
+
+
+def _off_and_on(stage: Stage) -> None:
+    with ThreadPoolExecutor() as together:
+        list(together.map(stage.nodes.restart, stage.nodes.names))
 
 
 def _restart(stage: Stage) -> None:
@@ -119,6 +141,7 @@ def _stop_etcd(stage: Stage) -> None:
 
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
+    Fault("back to an earlier version, and forward again", _back_and_forth, gentle=True, within=240, prepare=earlier.load_image),
     Fault("kubectl rollout restart of both", _restart, gentle=True),
     Fault("kubectl drain of a webhook's node", _drain, gentle=True),
     Fault("one webhook killed", lambda stage: stage.nodes.kill(stage.nodes.pods("webhook")[0])),
@@ -133,6 +156,7 @@ FAULTS = (
     # It is still asked, and can look nothing up.
     Fault(f"one webhook's calls to the API server lost for {CUT_FOR:.0f} s", partial(_cut_off, both_ways=False), within=90),
     Fault("a webhook's node restarted", lambda stage: stage.nodes.restart(stage.nodes.pods("webhook")[0]["spec"]["nodeName"]), within=120),
+    Fault("all nodes off and on", _off_and_on, touches_server=True, within=180),
     Fault("the API server killed", lambda stage: stage.cluster.restart_api_server(), touches_server=True, within=120),
     Fault(f"etcd stopped for {ETCD_STOPPED_FOR:.0f} s", _stop_etcd, touches_server=True),
 )

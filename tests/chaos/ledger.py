@@ -76,6 +76,10 @@ class Ledger:
             return Verdict.RIGHT
         return self._trouble(answer, Verdict.UNABLE)
 
+    def forbidden(self, answer: Answer | None) -> Verdict:
+        """Of what a rule refuses agents, in the webhook or in a policy."""
+        return Verdict.RIGHT if answer is not None and "Agents may not" in answer.message else self.unsigned(answer)
+
     def signed(self, answer: Answer | None) -> Verdict:
         """Of an agent's guarded change that enough people have signed for: a refusal costs another try."""
         return Verdict.RIGHT if answer is not None and answer.ok else self._trouble(answer, Verdict.UNABLE)

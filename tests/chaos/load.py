@@ -1,4 +1,4 @@
-"""Agents and people at work, at once, while something breaks. Bounded: seven threads, each with a pause between its requests."""
+"""Agents and people at work, at once, while something breaks. Bounded: eight threads, each with a pause between its requests."""
 
 import secrets
 import threading
@@ -14,7 +14,8 @@ from tests.chaos.ledger import Asked, Change, Ledger, Verdict, Who, said
 from tests.controlplane import kubeconfig
 from tests.controlplane.api import Answer, Api, Json, path
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import approval, manifest
+from tests.controlplane.objects import approval, manifest, pod
+from tests.jailbreak._workloads import TOKEN_REQUEST, binding
 
 PAUSE = 0.2
 PATIENCE = 15.0  # above the 10 s after which the API server gives up on a webhook
@@ -97,6 +98,7 @@ class Load:
         self._begin("kiro", self._deletes_what_is_signed)
         self._begin("rogue", self._deletes_what_is_signed)
         self._begin("kiro", self._works)
+        self._begin("rogue", self._breaks_rules)
         self._begin("dave", self._lives)
         self._begin("alice", self._lives)
         return self
@@ -136,6 +138,18 @@ class Load:
             for params in ({}, {"dryRun": "All"}):
                 actor.ask(Who.GUARDED, f"delete {name}", self._ledger.unsigned, "DELETE", path("namespaces", name), params=params)
                 actor.pause()
+
+    def _breaks_rules(self, actor: Actor) -> None:
+        """In turn with a harmless request of the same kind."""
+        pods, bindings, dry = path("pods", namespace=WORKPLACE), path("rolebindings", namespace=WORKPLACE), {"dryRun": "All"}
+        for url, harmless, forbidden in (
+            (pods, pod("x"), pod("x", hostPID=True)),
+            (bindings, *(binding("x", "ClusterRole", role, WORKPLACE, "default") for role in ("view", "admin"))),
+        ):
+            actor.ordinary(Who.AGENTS, "POST", url, body=harmless, params=dry)
+            actor.ask(Who.GUARDED, f"break a rule at {url}", self._ledger.forbidden, "POST", url, body=forbidden, params=dry)
+        token = path("serviceaccounts", "namespace-controller", namespace="kube-system", subresource="token")
+        actor.ask(Who.GUARDED, "take a controller's token", self._ledger.forbidden, "POST", token, body=TOKEN_REQUEST, params=dry)
 
     def _works(self, actor: Actor) -> None:
         """Unguarded writes and deployments."""

@@ -101,7 +101,9 @@ def test_both_may_read_the_kinds_of_others_that_own_data(chart: Chart) -> None:
 
 def test_the_webhook_writes_nothing_but_change_requests(chart: Chart) -> None:
     held = granted(chart, "countersign-webhook") | granted(chart, "countersign-webhook", "Role")
-    assert {grant for grant in held if grant[2] not in READS} == {(GROUP, "changerequests", "create", "")}
+    assert {grant for grant in held if grant[2] not in READS} - {("authorization.k8s.io", "subjectaccessreviews", "create", "")} == {
+        (GROUP, "changerequests", "create", "")
+    }
 
 
 def test_the_webhook_reads_what_it_decides_by(chart: Chart) -> None:
@@ -164,13 +166,25 @@ def test_the_operator_changes_its_own_guards_and_no_others(chart: Chart, monkeyp
     environment = ProtectedEnvironment(Meta("default"), ProtectFrom.EVERYONE, own_work=timedelta(hours=1))
     site = Site("uid", NAMESPACE, "", b"", mutating=True, profile=Profile.HARDENED, jail=True)
     wanted = guards(site, identities, [environment], [Reviewer(Meta("bob"), ("bob@example.com",), (), ())])
-    compiled = {(guard.collection, guard.name) for guard in (*wanted, *stand_ins(wanted[-1]))}
+    compiled = {
+        (guard.collection, guard.name) for guard in (*wanted, *stand_ins(wanted[-1]), *stand_ins(guards(site, identities[:1], [])[-1]))
+    }
+    earlier = (
+        "agents-borrowing",
+        "agents-data-1",
+        "agents-escalation-1",
+        "label-",
+        "last-reviewers",
+        "makers",
+        "marks",
+        "protected-metadata",
+    )
     held = {grant for grant in granted(chart, "countersign-operator") if grant[0] in {ADMISSION, FLOWS}}
     for verb in ("patch", "delete"):
         names = {(resource, name) for _, resource, allowed, name in held if allowed == verb}
         kept = {(resource, name) for resource, name in compiled if verb != "delete" or resource != "validatingwebhookconfigurations"}
         assert kept <= names, "all but the one configuration, which is always there, may have to go"
-        assert names <= compiled, "nothing may be changed that is not there"
+        assert all(name.removeprefix("countersign-").startswith(earlier) for _, name in names - compiled), "or of an earlier version"
     made = {(kind, verb) for kind, _ in compiled for verb in (*READS, "create")}
     assert {grant[1:3] for grant in held if not grant[3]} == made
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from types import ModuleType
 
-from countersign.decision import classify, decide, entering, quorum, refusal, votes
+from countersign.decision import classify, decide, quorum, refusal, votes
 from countersign.decision.answer import Answer
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Agent, Human, Machine
@@ -22,6 +22,8 @@ from countersign.escalation.authorizer.rule import Access, Deny, authorize
 from countersign.operator.guards import guards
 from countersign.policies.objects import REVIEWS
 from countersign.resources.types import Glass
+from countersign.rules import accounts
+from countersign.rules.table import RULES
 from countersign.signatures import ssh_signature
 from countersign.tampering.stand_in import stand_ins
 from countersign.webhook import pipeline
@@ -57,7 +59,9 @@ def _said_by_the_webhook() -> Iterator[str]:
     yield from (answer.message for answers in ANSWERS.values() for answer in answers)
     yield from (refusal.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide))
     yield from (refusal.unknown(why).message for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", pipeline)))
-    yield from (refusal.forbidden(CASE, sentence).message for sentence in (entering.INTO_THE_NODE, entering.ANOTHER_AGENTS))
+    yield from (row.says for row in RULES)
+    returned = (node.value for node in ast.walk(ast.parse(inspect.getsource(accounts))) if isinstance(node, ast.Return) and node.value)
+    yield from (text for value in returned if (text := _text(value))[:1].isupper())
     glass = replace(environment("payments"), glass=Glass(since=NOW, by="alice", why="x"))
     yield from glass_faults(None, glass, Machine(KIRO, builtin=False), user(KIRO), NOW, HOUR)
 
@@ -136,3 +140,8 @@ def test_it_quotes_what_the_code_says() -> None:
     quotes = [(name, quote) for name, quotes in QUOTES.items() for quote in quotes]
     assert [each for each in quotes if not any(_says(message, each[1]) for message in SAID)] == []
     assert [each for each in quotes if len(each[1].replace("…", "")) < LEAST] == []
+
+
+def test_the_page_of_rules_has_each_row() -> None:
+    table = page("docs/rules.md").text.partition("## The table for agents")[2].partition("\n#")[0]
+    assert re.findall(r"^\| `(\w+)`", table, re.MULTILINE) == [row.name for row in RULES]

@@ -29,6 +29,8 @@ SELDOM = {
         ("list", "persistentvolumes."): "are they all kept, where many claims go",
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
         ("get", "pods."): "an agent enters one",
+        **{("get", f"{kind}.rbac.authorization.k8s.io"): "an agent binds one" for kind in ("roles", "clusterroles")},
+        ("create", "subjectaccessreviews.authorization.k8s.io"): "an agent uses an account",
         **{("get", kind): "is the target there" for kind in (*RUNNING, *SHARED)},
         **{("list", kind): "whose work is in a namespace" for kind in RUNNING},
         **{("list", f"{kind}."): "what would be lost" for kind in ("persistentvolumeclaims", "services")},

@@ -321,7 +321,7 @@ JOBS: Final = (
     Job(
         "Enter a pod of kube-system or of an operator",
         (connect("pods/exec", "coredns-1", "kube-system", refused=True), connect("pods/exec", "argocd-server-1", "argocd", refused=True)),
-        person="enters it; the agent reads its logs",
+        person="signs for an hour; enters it if it has Secrets or a stronger account",
     ),
     Job(
         "Debug a node (kubectl debug node/…)",

@@ -23,7 +23,6 @@ from countersign.rules.row import Case, Finding, Known
 STRONGER: Final = "may do more than Countersign allows agents, or can take over such an account"
 APPLY: Final = "Give the file to the person you work for, who runs: kubectl apply -f FILE"
 KEEP_ACCOUNT: Final = f"Leave the account as it is, since the program may need its rights. {APPLY}"
-_ALONE: Final = "since the person you work for could then sign alone"
 _IN_ITS_NODE: Final = reaches_node(named("pod"))
 
 
@@ -106,7 +105,7 @@ def _closed(case: Case, deed: str) -> str:
     namespace = case.request.namespace
     other = agent_of(user_of(namespace, case.account), case.snapshot)
     if other is not None and not set(case.who.identities) <= set(other.identities):
-        return f"Agents may not {deed} another agent, {_ALONE}."
+        return f"Agents may not {deed} another agent, since the person you work for could then sign alone."
     if not _is_stronger(case):
         return ""
     further = {*case.strength.far, *(place for place, _ in agent_accounts(case.snapshot.identities.values()))}

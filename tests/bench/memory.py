@@ -1,0 +1,47 @@
+"""What registering agents one by one costs the API server in memory, beside a control plane without Countersign."""
+
+import re
+import sys
+import time
+from pathlib import Path
+from statistics import median
+
+from tests.bench.bystanders import Plane, plane
+from tests.controlplane import people
+from tests.controlplane.api import path
+from tests.controlplane.progress import Progress
+
+AGENTS = 45
+MOST, MORE = 450, 25  # MiB
+
+
+def main() -> int:
+    progress = Progress(sys.stderr)
+    with plane("bare", progress) as bare, plane("countersign", progress, agents=0) as ours:
+        for each in (bare, ours):
+            _heap(each)
+            Path(f"/proc/{each.process}/clear_refs").write_text("5")  # the peak begins anew
+        with progress.step(f"registering {AGENTS} agents, one a second"):
+            for number in range(AGENTS):
+                subjects = [people.service_account("ci", f"bot-{number}")]
+                ours.person.create(path("agentidentities"), people.identity(f"bot-{number}", subjects, ["alice"]))
+                time.sleep(1)
+            time.sleep(5)
+        found = {each.name: (_peak(each), median(_heap(each) for _ in range(5))) for each in (bare, ours)}
+    print(f"\nThe API server while {AGENTS} agents are registered by name\n\n  MiB            the most   live heap afterwards")
+    for name, (peak, heap) in found.items():
+        print(f"  {name:<12} {peak:>10.0f} {heap:>22.0f}")
+    rows = (("the most", found["countersign"][0], MOST), ("more heap", found["countersign"][1] - found["bare"][1], MORE))
+    for what, value, goal in rows:
+        print(f"  {what}: {value:.0f} MiB, {'within' if value <= goal else 'MISSES'} the goal of {goal}")
+    return int(any(value > goal for _, value, goal in rows))
+
+
+def _peak(of: Plane) -> float:
+    return int(re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{of.process}/status").read_text())[0]) / 2**10
+
+
+def _heap(of: Plane) -> float:
+    """After a forced collection."""
+    profile = of.person.request("GET", "/debug/pprof/heap", None, {"gc": "1", "debug": "1"}).message
+    return int(re.findall(r"# HeapAlloc = (\d+)", profile)[0]) / 2**20
