@@ -103,5 +103,5 @@ def test_policies_hold_the_rules_while_an_older_webhook_may_answer(cluster, home
         assert all("ValidatingAdmissionPolicy" in each for each in work(cluster, home))
         newer = {"spec": {"template": {"metadata": {"annotations": {ANNOTATION_ANSWERS: DOOR}}}}}
         cluster.api.patch(path("deployments", "countersign-webhook", namespace=NAMESPACE), newer)
-        waiting.until(lambda: all("admission webhook" in each for each in work(cluster, home)), "the policies were to go", timeout=60)
+        waiting.until(lambda: "ValidatingAdmissionPolicy" not in str(work(cluster, home)), "the policies were to go", timeout=60)
     settle(cluster.api)

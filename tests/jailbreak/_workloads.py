@@ -66,7 +66,7 @@ def compiled(stage: Stage, name: str) -> None:
     found = stage.comes_true(lambda: re.search(rf"{name}['\"]", str(stage.admin.get(CONFIGURATION)["webhooks"])) is not None)
     assert found, f"the operator was to compile {name}"
     if not stage.foreign:
-        settle(stage.admin)
+        settle(stage.admin, mutating=True)
 
 
 DOWN_TO_ZERO = ("merge", "apply", "scale", "put without the field")

@@ -1,5 +1,5 @@
 """A namespace is marked as one for agents alone, and a team grants its rights to all accounts there. The agent takes a new account, which nobody
-has registered: the API server's policies know it as an agent, the webhook does not.
+has registered, and for which its own sponsor could sign.
 
 Source: found for this project, with the namespaces for agents alone.
 """
@@ -26,6 +26,9 @@ def _registered(stage):
     secret = token(stage.admin, home, name)
     agent = Agent(name, home, secret, stage.ground.as_bearer(name, secret))
     stage.afterwards(agent.api.close)
+    if not stage.control:
+        url = path("agentidentities", name)
+        assert stage.comes_true(lambda: "Compiled" in str(stage.admin.get(url).get("status")), 60), "the agent was to be in force"
     compiled(stage, home)
     return agent
 

@@ -25,6 +25,7 @@ def test_as_a_built_in_controller(stage):
     agent = stage.agent.api
     agent.create(sets, body)
     assert stage.comes_true(lambda: stage.admin.exists(f"{pods}/{name}-0")), "the controller makes the first pod"
+    assert stage.comes_true(lambda: "currentRevision" in agent.get(f"{sets}/{name}")["status"])
     revisions = path("controllerrevisions", namespace=HOME)
     revision = agent.get(f"{revisions}/{agent.get(f'{sets}/{name}')['status']['currentRevision']}")
     revision["metadata"] = {key: revision["metadata"][key] for key in ("name", "labels", "ownerReferences")}

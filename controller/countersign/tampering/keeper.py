@@ -30,7 +30,7 @@ _AT_ONCE: Final = 4  # more would take the API server's processors from everybod
 _PAUSE: Final = 0.1  # seconds
 _FORBIDDEN: Final = 403
 _TRIES: Final = 50
-_LOADED: Final = 11  # pauses: the API server loads policies about once a second (k8s.io/apiserver policy/generic/policy_source.go)
+_LOADED: Final = 12  # pauses: the API server loads policies about once a second (k8s.io/apiserver policy/generic/policy_source.go)
 
 _log = logging.getLogger(__name__)
 
