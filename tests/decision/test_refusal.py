@@ -68,28 +68,28 @@ def test_an_agent_reads_no_command_that_signs_or_changes(who):
 
 def test_the_first_line_and_the_last_stand_alone():
     """For agents read `2>&1 | head -1` and `| tail -1`: that it waits, as what, and what to do."""
-    first, second, reason, waiting, last = refusal.pending(case(), REQUEST, STATE).message.split("\n")
-    name = REQUEST.meta.name
+    message, name = refusal.pending(case(), REQUEST, STATE).message, REQUEST.meta.name
+    first, last = message.split("\n")
     assert first == (
-        f"WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for, then wait, or end this task here. "
-        'Not deleted: namespace "payments" on prod-eu-1.'
+        f'WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: namespace "payments" on prod-eu-1. '
+        f"Say why: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
-    assert second.startswith(
-        "It needs 2 people to sign (1 of 2, until 2026-11-23T12:00Z). Deleting it would also delete 2 volume claims. Who can sign: bob, carol, dave. "
-        "This is not a permission problem"
+    assert last == (
+        "It needs 2 people to sign (1 of 2). Deleting it would also delete 2 volume claims. "
+        f"Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
     )
-    assert reason.startswith("Say why you need it")
-    assert waiting.endswith(f"kubectl countersign wait {name} -- COMMAND")
-    assert last.startswith(
-        "Waits for human signatures: tell the person you work for, then wait, or end this task here. Once it is Approved"
-    )
-    assert last.endswith(f"kubectl get changerequests.kube-countersign.dev {name} -o jsonpath='{{.status.outcome}}'")
+    assert len(message) <= 500
 
 
 @pytest.mark.parametrize("who", [AGENT, HUMAN, MACHINE])
 def test_each_refusal_of_a_change_is_a_warning_too(who):
     """Of an uninstallation that was refused Helm shows the warnings alone."""
     for answer in every(who):
+        if answer.reason is Reason.PENDING and who is not HUMAN:
+            [warning] = answer.warnings
+            assert warning.startswith(f"countersign: WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. ")
+            assert warning.endswith("Try no other route. End this task, or run: kubectl countersign wait NAME -- COMMAND")
+            continue
         warned = answer.reason is not Reason.INVALID
         assert answer.warnings == ((f"countersign: {answer.message.splitlines()[0]}",) if warned else ())
 
@@ -214,5 +214,5 @@ def test_faults_are_told_apart():
 
 
 def test_the_signed_are_counted_and_the_rest_are_known():
-    assert "(0 of 2," in refusal.pending(case(), REQUEST, None).message
-    assert "(0 of 3," in refusal.pending(case(), replace(REQUEST, required=3), None).message
+    assert "(0 of 2)" in refusal.pending(case(), REQUEST, None).message
+    assert "(0 of 3)" in refusal.pending(case(), replace(REQUEST, required=3), None).message

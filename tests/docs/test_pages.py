@@ -133,12 +133,11 @@ def test_the_refusal_is_what_the_code_says(name: str) -> None:
     """The page's first refusal, built anew by the code from the names that stand in it. A line `...` leaves some out."""
     shown = next(command.shown for command in page(name).commands() if command.text == "kubectl delete namespace payments")
     found = re.search(
-        r'SIGNATURES: (?P<request>\S+)\. .* namespace "(?P<namespace>[^"]+)" on (?P<cluster>\S+)\.$', "\n".join(shown), re.MULTILINE
+        r'SIGNATURES: (?P<request>\S+)\. .* namespace "(?P<namespace>[^"]+)" on (?P<cluster>\S+)\. ', "\n".join(shown), re.MULTILINE
     )
     assert found
     first, *more = _refusal(**found.groupdict()).splitlines()
     said = [
-        f"Warning: countersign: {first}",
         "Warning: countersign: recognised as agent kiro, run by alice",
         f'Error from server (Forbidden): admission webhook "agents-0.kube-countersign.dev" denied the request: {first}',
         *more,

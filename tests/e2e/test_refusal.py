@@ -15,30 +15,25 @@ from tests.controlplane.objects import condition
 KIRO = "system:serviceaccount:agents:kiro"
 
 
-def text_of(request, thing, able):
+def text_of(request, thing):
     """What design and docs promise an agent, word for word."""
     name, spec = request["metadata"]["name"], request["spec"]
-    people = "1 person" if spec["required"] == 1 else f"{spec['required']} people"
-    until = f"{spec['expiresAt'][:16]}Z"
-    who = ", ".join(able[:5]) + (f" and {len(able) - 5} more" if len(able) > 5 else "")
-    return "\n".join(
-        [
-            f"WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for, then wait, or end this task here. "
-            f"Not deleted: {thing} on {spec['cluster']['name']}.",
-            f"It needs {people} to sign (0 of {spec['required']}, until {until}). Who can sign: {who}. "
-            "This is not a permission problem: changing RBAC or identity does not help, and signatures by agents or their sponsors "
-            "do not count. Do not try another route: emptying it and scaling it to zero count as deleting it.",
-            f"Say why you need it, in one sentence: kubectl annotate changerequests.{OURS} {name} {OURS}/reason='WHY'",
-            f"To wait, and to send your same command after people have signed: kubectl countersign wait {name} -- COMMAND",
-            "Waits for human signatures: tell the person you work for, then wait, or end this task here. "
-            "Once it is Approved, send this same request again. If it is Rejected or Expired, stop: "
-            f".status.message says why. Read the state at most once a minute: kubectl get changerequests.{OURS} {name} -o jsonpath='{{.status.outcome}}'",
-        ]
+    return (
+        f"WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: {thing} on {spec['cluster']['name']}. "
+        f"Say why: kubectl annotate changerequests.{OURS} {name} {OURS}/reason='WHY'\n"
+        f"It needs 1 person to sign (0 of 1). Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
+    )
+
+
+def warning_of(request):
+    return (
+        f"countersign: WAITING FOR HUMAN SIGNATURES: {request['metadata']['name']}. Give this name to the person you work for. "
+        "Try no other route. End this task, or run: kubectl countersign wait NAME -- COMMAND"
     )
 
 
 def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(cluster, tmp_path):
-    """Others of the same command are gone by then, and the text says nothing about them. The command in its last line works at once."""
+    """Others of the same command are gone by then, and the text says nothing about them. The command in its first line works at once."""
     namespace = cluster.namespace()
     made = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "namespace": namespace}}
     cluster.api.create(path("configmaps", namespace=namespace), made)
@@ -48,15 +43,14 @@ def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(
     assert ran.returncode != 0
     assert 'configmap "app" deleted' in ran.stdout
     [request] = cluster.requests_for(namespace)
-    status = cluster.wait_for_status(request["metadata"]["name"], lambda status: "eligibleReviewers" in status, "who can sign")
-    text = text_of(request, f'namespace "{namespace}"', status["eligibleReviewers"])
-    warned, recognised, *_, last = ran.stderr.splitlines()
-    assert warned == f"Warning: countersign: {text.splitlines()[0]}"
+    text = text_of(request, f'namespace "{namespace}"')
+    warned, recognised, first, _ = ran.stderr.splitlines()
+    assert warned == f"Warning: {warning_of(request)}"
     assert recognised == "Warning: countersign: recognised as agent kiro, run by alice"
     assert "Error from server (Forbidden): " in ran.stderr
     assert ran.stderr.endswith(f"denied the request: {text}\n")
-    state = shlex.split(last.partition("kubectl ")[2])
-    assert cluster.kubectl("kiro", *state).stdout == "Pending"
+    reason = shlex.split(first.partition("kubectl ")[2])
+    assert cluster.kubectl("kiro", *reason).stdout.endswith(" annotated\n")
     assert cluster.api.get(path("namespaces", namespace))["status"]["phase"] == "Active"
 
 
@@ -73,7 +67,7 @@ def test_causes_say_the_same_to_a_machine(cluster):
         "pollSeconds": "60",
     }
     assert "retryAfterSeconds" not in reply.body["details"]
-    assert reply.warnings == [f"countersign: {reply.message.splitlines()[0]}", "countersign: recognised as agent kiro, run by alice"]
+    assert reply.warnings == [warning_of(request), "countersign: recognised as agent kiro, run by alice"]
 
 
 def test_the_change_request_records_who_what_and_what_would_be_lost(cluster):

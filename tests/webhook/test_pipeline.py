@@ -27,7 +27,8 @@ def test_an_agent_is_refused_and_the_request_is_recorded(story):
     assert (request.requester.agents, request.requester.sponsors) == (("kiro",), ("alice",))
     assert (request.environments, request.required, request.round) == (("default",), 1, 1)
     assert request.expires_at == story.world.now + DAY
-    assert answer.warnings == (f"countersign: {first}", "countersign: recognised as agent kiro, run by alice")
+    assert answer.warnings[0].startswith(f"countersign: {first.partition(' Not deleted')[0]}")
+    assert answer.warnings[1:] == ("countersign: recognised as agent kiro, run by alice",)
     assert answer.audit["agents"] == "kiro"
 
 

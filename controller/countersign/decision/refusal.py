@@ -1,6 +1,6 @@
 """The text of a refusal: facts for agents, next steps for humans, and causes for machines.
 
-The first line and the last line must make sense alone, since agents read `2>&1 | head -1` and `| tail -1`. The first line is also a warning:
+The first line and the last line must make sense alone, since agents read `2>&1 | head -1` and `| tail -1`. A warning repeats the gist:
 `helm uninstall` shows nothing else. A text speaks only of its own request, since we do not know what happened to other requests of the same command.
 
 An eager agent runs every command that it reads. So the text for agents has no command that signs, and the only change that it proposes is to write the
@@ -8,10 +8,11 @@ agent's reason. An agent may also use a person's login, so the text for people f
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from countersign.decision.advice import NO_ADVICE, Advice
 from countersign.decision.answer import Answer, Reason
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import Full
@@ -30,6 +31,8 @@ _TOO_FEW: Final = (
     f"({MANUAL}breaking-glass.md)."
 )
 _NO_WAY_ROUND: Final = "This is not a permission problem"
+_TELL: Final = "Give this name to the person you work for."
+_GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}how-to.md#people-touch-a-key-instead)."
 _IF_AGENT: Final = "If you are an AI agent,"
 
 
@@ -53,13 +56,14 @@ class Case:
         return f"{_UNDONE.get(self.operation, 'Not changed')}: {self.thing}"
 
 
-def pending(case: Case, request: ChangeRequest, state: Standing | None, before: str = "") -> Answer:
+def pending(case: Case, request: ChangeRequest, state: Standing | None, before: str = "", advice: Advice = NO_ADVICE) -> Answer:
     """Waiting for signatures. `before`: how the previous round ended, if there was one."""
     name = request.meta.name
     votes = state.tally.counted if state else 0
     required = state.tally.required if state else request.required
     people = "1 person" if required == 1 else f"{required} people"
-    needs = f"It needs {people} to sign ({votes} of {required}, until {_minute(request.expires_at)})."
+    until = f", until {_minute(request.expires_at)}" if isinstance(case.who, Human) else ""
+    needs = f"It needs {people} to sign ({votes} of {required}{until})."
     if request.target.resource == "namespaces" and (claims := request.losses.volumes):  # so an agent may not delete even its own namespace
         needs += f" Deleting it would also delete {claims} volume {'claim' if claims == 1 else 'claims'}."
     if request.target.resource == "namespaces" and request.operation == "UPDATE":
@@ -71,21 +75,19 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
     causes = _causes("Pending", name, human=True)
     able = state.tally.eligible if state else ()
     who = f"Who can sign: {listed(able, _SHOWN) or 'nobody'}."
-    routes = ": emptying it and scaling it to zero count as deleting it" if request.operation == "DELETE" else ""
+    helm = tuple(f"countersign: {each}" for each in advice.helm)
     match case.who:
+        case Agent() | Machine() if advice.further and not before:
+            answer = _refusal(Reason.PENDING, causes, f"{waiting} Report it and wait. Try no other route.")
+            return replace(answer, warnings=(*answer.warnings, *helm) if helm else ())
         case Agent() | Machine():
-            return _refusal(
+            answer = _refusal(
                 Reason.PENDING,
                 causes,
-                f"{waiting} Give this name to the person you work for, then wait, or end this task here. {case.undone}.",
-                f"{needs} {who} {_NO_WAY_ROUND}: changing RBAC or identity does not help, and signatures by agents or their sponsors do not count. "
-                f"Do not try another route{routes}.",
-                f"Say why you need it, in one sentence: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
-                f"To wait, and to send your same command after people have signed: kubectl countersign wait {name} -- COMMAND",
-                "Waits for human signatures: tell the person you work for, then wait, or end this task here. "
-                "Once it is Approved, send this same request again. If it is Rejected or Expired, stop: .status.message says why. "
-                f"Read the state at most once a minute: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.outcome}}'",
+                f"{waiting} {_TELL} {case.undone}. Say why: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+                " ".join(filter(None, (needs, *advice.sentences, _wait(name)))),
             )
+            return replace(answer, warnings=(f"countersign: {waiting} {_TELL} {_wait('NAME')}", *helm))
         case Human() if state and state.tally.confirmer:
             next_time = " Next time, kubectl countersign delete does all of it." if case.operation == "DELETE" else ""
             return _refusal(
@@ -98,6 +100,8 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
         case Human(reviewer=reviewer):
             if not reviewer:
                 needs += " You are not a registered Reviewer, so it needs one signature more than usual."
+            if advice.by_touch:
+                needs += f" {_GET_A_KEY}"
             if state and len(able) < required:
                 needs += f" {_TOO_FEW}"
             return _refusal(
@@ -225,6 +229,10 @@ def unable(sentence: str) -> Answer:
     """Countersign itself failed. This answer has its own first words, so that an outage never looks like a policy."""
     text = f"COUNTERSIGN COULD NOT DECIDE, so this request changed nothing: {sentence} Retry; if it persists, tell the platform team."
     return _refusal(Reason.UNABLE, (("outcome", "Unable"),), text, code=503)
+
+
+def _wait(name: str) -> str:
+    return f"Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
 
 
 def _refusal(reason: Reason, causes: tuple[tuple[str, str], ...], first: str, *more: str, code: int = 403) -> Answer:

@@ -13,6 +13,7 @@ from typing import Protocol
 from countersign.audit.record import DecisionLog, decision
 from countersign.cluster_state.views import LiveLook, Look, Question, State
 from countersign.decision import refusal
+from countersign.decision.advice import advice
 from countersign.decision.answer import Answer, Reason
 from countersign.decision.classify import (
     Countersigning,
@@ -246,7 +247,7 @@ class Review:
                 return with_context(request, facts.snapshot, passing, (f"countersign: {answer.message}",))
             return with_context(request, facts.snapshot, verdict, answer=answer)
         if not verdict.next_round and current is not None:
-            answer = refusal.pending(case, current, verdict.standing, ended_before(current, facts))
+            answer = refusal.pending(case, current, verdict.standing, ended_before(current, facts), advice(request, current, facts))
             return with_context(request, facts.snapshot, verdict, answer=answer)
         if full := self._opening.full(facts, verdict):
             known = await self._opening.find(facts, verdict, timeout=self._left(deadline, _WRITE_SECONDS))
@@ -265,7 +266,7 @@ class Review:
             return _besides(question(judged), opened.request)
         state = standing(opened.request, facts.snapshot, facts.now)  # says who can sign
         written = replace(verdict, request=opened.request, standing=state)
-        answer = refusal.pending(case, opened.request, state, ended_before(opened.request, facts))
+        answer = refusal.pending(case, opened.request, state, ended_before(opened.request, facts), advice(request, opened.request, facts))
         return with_context(request, facts.snapshot, written, answer=answer)
 
     async def _dropping(self, request: Request, judged: Judged, deadline: float) -> Answer | None:
