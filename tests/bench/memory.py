@@ -1,10 +1,12 @@
 """What registering agents one by one costs the API server in memory, beside a control plane without Countersign."""
 
+import os
 import re
 import sys
 import time
 from pathlib import Path
 from statistics import median
+from unittest.mock import patch
 
 from tests.bench.bystanders import Plane, plane
 from tests.controlplane import people
@@ -15,6 +17,7 @@ AGENTS = 45
 MOST, MORE = 450, 25  # MiB
 
 
+@patch.dict(os.environ, GOGC="100")  # as in real clusters; the tests collect garbage less often
 def main() -> int:
     progress = Progress(sys.stderr)
     with plane("bare", progress) as bare, plane("countersign", progress, agents=0) as ours:

@@ -104,7 +104,7 @@ class LocalPlane:
         # Nothing of the caller's environment has a say in how a cluster behaves, HTTPS_PROXY least of all.
         env = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
         # Collecting garbage takes a third of the API server's time otherwise.
-        env |= {"GOGC": "400", "GOMEMLIMIT": "1GiB"}
+        env |= {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": "1GiB"}
         processes.start(self.record(component), [binary, *flags], env=env, output=self.log(component), cwd=self.layout.state)
 
     def stop(self, component: str) -> None:

@@ -14,6 +14,7 @@ import httpx
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, Api, ApiError, path
 from tests.controlplane.people import identity, service_account
+from tests.controlplane.sentinel import settle
 from tests.jailbreak._ground import CHARTS, Ground, token
 
 _MOMENTS = 25
@@ -95,6 +96,12 @@ class Camp:
         probe = self._agent(name)
         try:
             self._wait_held(probe)
+            url = path("agentidentities", name)
+            waiting.until(
+                lambda: "Compiled" in str(self.ground.admin.get(url).get("status")), f"{name} was to be in force", timeout=_PATIENCE
+            )
+            if self.ground.own is not None:
+                settle(self.ground.admin, mutating=True)
         finally:
             probe.api.close()
         return name
