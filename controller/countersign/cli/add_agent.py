@@ -14,10 +14,10 @@ from countersign.kube.document import JsonObject, items
 from countersign.kube.errors import CountersignError
 from countersign.reviewing.change_requests import name_of
 from countersign.workstation.additions import add_flags, existing, is_dry_run, submit
-from countersign.workstation.agent_setup import AGENT_ROLE, agent_documents, limited_binding, marked_agents
+from countersign.workstation.agent_setup import AGENT_ROLE, agent_documents, limited_binding, marked_agents, personal_agent
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster
-from countersign.workstation.resource_names import agent_name, namespace_name, reviewer_name
+from countersign.workstation.resource_names import agent_name, namespace_name
 from countersign.workstation.saved_keys import key_lines
 
 _EXAMPLES: Final = """\
@@ -110,7 +110,7 @@ def agents_for(name: str, people: Sequence[str], only_in: Sequence[str]) -> list
     """The objects of one agent for each of these usernames. Raises CountersignError if two people would get the same agent."""
     owners: dict[str, str] = {}
     for person in people:
-        agent = agent_name(f"{name}-{reviewer_name(person)}")
+        agent = personal_agent(name, person)
         if owners.setdefault(agent, person) != person:
             raise CountersignError(
                 f"{owners[agent]} and {person} would both get the agent {agent}. Leave one out of the file, and run: "

@@ -13,7 +13,7 @@ from countersign.workstation.arguments import command_parser, kubectl_of
 
 _NAMES: Final = {
     **dict.fromkeys(("show", "approve", "reject"), STILL_COUNT),
-    **dict.fromkeys(("run", "kubeconfig"), ("get", f"agentidentities.{GROUP}")),
+    **dict.fromkeys(("run", "autorun", "kubeconfig"), ("get", f"agentidentities.{GROUP}")),
 }
 """For each command that takes names, the kubectl arguments that list them."""
 _KEPT: Final = ("undo", "discard")

@@ -52,7 +52,7 @@ def check_login(cluster: Cluster, account: Account) -> str:
             return account.username  # the agent may not use `whoami`, but the API server's error names its username
         if "plugin" in error.answer and "allow" in error.answer:
             raise KubectlError(
-                f"{error.answer}\nYour kuberc file does not allow this login program. The agent's token is in a file that `cat` prints: {MANUAL}agents.md",
+                f"{error.answer}\nYour kuberc file does not allow this login program. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents.md",
                 error.answer,
             ) from None
         if "Unauthorized" in error.answer or "logged in" in error.answer:
@@ -156,9 +156,13 @@ class Login:
         # Makefiles and Terraform name the person's usual context, which may be another one of this cluster.
         for each in _contexts_beside(cluster.read("config", "view", "--raw"), context.name):
             self._others[text(each, "name")] = Context(text(each, "name"), place, text(each, "context", "namespace"), user)
-        contexts = {**self._chosen, **self._others, **self._chosen}
-        write_private(self.kubeconfig, kubeconfig(self._agent, list(contexts.values())))
+        write_private(self.kubeconfig, kubeconfig(self._agent, self.contexts))
         return username
+
+    @property
+    def contexts(self) -> list[Context]:
+        """The chosen ones first."""
+        return list({**self._chosen, **self._others, **self._chosen}.values())
 
     def due(self, now: datetime) -> float:
         """Seconds until the tokens should be renewed."""

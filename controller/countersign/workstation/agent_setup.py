@@ -5,6 +5,7 @@ from typing import Final
 
 from countersign.kube.document import Json
 from countersign.resources.names import ALL_AGENTS, API_VERSION, GROUP, LABEL_ACCOUNTS
+from countersign.workstation.resource_names import agent_name, reviewer_name
 
 AGENTS_NAMESPACE: Final = "agents"
 AGENT_ROLE: Final = "countersign-agent"
@@ -48,6 +49,11 @@ def agent_documents(
         *([limited_binding(name, account)] if only_in else []),
         *(_right_to_start(name, namespace, starters) if starters else []),
     ]
+
+
+def personal_agent(name: str, username: str) -> str:
+    """The agent of this person, where each has one: claude-frank."""
+    return agent_name(f"{name}-{reviewer_name(username)}")
 
 
 def limited_binding(name: str, account: Json) -> Json:

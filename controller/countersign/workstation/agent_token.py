@@ -22,7 +22,7 @@ LIFETIME: Final = "1h"
 _SOONEST, LATEST = 60.0, 20 * 60.0
 """The shortest and the longest time until a token is renewed, in seconds. They limit the effect of a wrong clock on this machine."""
 
-_EXEC_API: Final = "client.authentication.k8s.io/v1"
+EXEC_API: Final = "client.authentication.k8s.io/v1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,15 +35,15 @@ class Account:
         return f"system:serviceaccount:{self.namespace}:{self.name}"
 
 
-def identity_of(cluster: Cluster, agent: str) -> JsonObject:
-    """The AgentIdentity of this name. Raises CountersignError with the remedy."""
+def identity_of(cluster: Cluster, agent: str, making: str = "") -> JsonObject:
+    """The AgentIdentity of this name. Raises CountersignError with the remedy. `making`: the command that creates it, if not `run`."""
     try:
         found: JsonObject = cluster.read("get", f"agentidentities.{GROUP}", agent)
     except KubectlError as error:
         if error.not_found:
             raise CountersignError(
                 f"There is no agent {agent!a}. See them with: kubectl get agentidentities.{GROUP}\n"
-                f"To make it: {program()} run --new {agent} -- COMMAND"
+                f"To make it: {program()} {making or f'run --new {agent} -- COMMAND'}"
             ) from None
         if error.not_permitted:
             raise not_yours(cluster, agent, error) from None
@@ -120,13 +120,13 @@ class Token:
         """Raises KubectlError, and OSError if the file cannot be written."""
         token, self.ends = new_token(self._cluster, self._agent, self._account)
         status = {"token": token, "expirationTimestamp": self.ends}
-        write_private(self._file, {"apiVersion": _EXEC_API, "kind": "ExecCredential", "status": status})
+        write_private(self._file, {"apiVersion": EXEC_API, "kind": "ExecCredential", "status": status})
 
     def user(self) -> Json:
         """The user entry for a kubeconfig."""
         printing = ["cmd", "/c", "type"] if os.name == "nt" else [shutil.which("cat") or "cat"]
         plugin = {
-            "apiVersion": _EXEC_API,
+            "apiVersion": EXEC_API,
             "command": printing[0],
             "args": [*printing[1:], str(self._file)],
             "interactiveMode": "Never",

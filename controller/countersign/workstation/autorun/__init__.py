@@ -1,0 +1,1 @@
+"""Makes coding tools log in as an agent by themselves (docs/autorun.md)."""
