@@ -23,6 +23,8 @@ _COMMANDS: Final = {
     "add": "countersign.cli.add:add_command",
     "protect": "countersign.cli.protect:protect_command",
     "run": "countersign.cli.run:run_command",
+    "autorun": "countersign.cli.autorun:autorun_command",
+    "agent-login": "countersign.cli.autorun_login:login_command",
     "kubeconfig": "countersign.cli.run:kubeconfig_command",
     "wait": "countersign.cli.wait:wait_command",
     "undo": "countersign.cli.undo:undo_command",
@@ -53,6 +55,7 @@ Everybody, where people confirm their own changes:
   {program} confirm NAME       touch your key for another change of yours
 
 People who run agents:
+  {program} autorun AGENT      make your coding tools log in as an agent, from now on
   {program} run AGENT -- CMD   start a coding agent under its own identity, not under yours
   {program} kubeconfig AGENT   print a kubeconfig for an agent
   {program} wait NAME -- CMD   wait until people have signed, then send the refused command once
@@ -71,7 +74,7 @@ Platform teams:
   {program} COMMAND --help     explain a command, with examples
   {program} --version          print the version
 
-In the cluster's pods: countersign webhook, countersign operator, countersign serve-page.
+In the cluster's pods: countersign webhook, countersign operator, countersign serve-page. In agents' kubeconfigs: countersign agent-login.
 """
 _UNUSABLE: Final = 2
 _INTERRUPTED: Final = 130
@@ -148,6 +151,8 @@ def _described() -> dict[str, str]:
 
 def _run(name: str, arguments: Sequence[str]) -> int:
     try:
+        if os.isatty(2) and name not in ("autorun", "agent-login", "doctor"):
+            _warn_of_lost_logins()
         module, _, function = _COMMANDS[name].partition(":")
         status: int = getattr(import_module(module), function)(arguments)
     except CountersignError as error:
@@ -167,6 +172,18 @@ def _run(name: str, arguments: Sequence[str]) -> int:
         print("\nInterrupted.", file=sys.stderr)
         return _INTERRUPTED
     return status
+
+
+def _warn_of_lost_logins() -> None:
+    """Only if a login is wrapped or the agent's kubeconfig was changed after `autorun`. Nobody else waits for the imports."""
+    written = {}
+    with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # pathlib takes 10 ms to load
+        written = {file.name: file.stat().st_mtime for file in files}
+    if "login.sh" in written or written.get("kubeconfig", 0) > written.get("autorun.json", 0):
+        from countersign.workstation.autorun.coverage import warnings  # noqa: PLC0415  # as above
+
+        for warning in warnings():
+            print(f"Warning: {warning}", file=sys.stderr)
 
 
 def _usage() -> str:

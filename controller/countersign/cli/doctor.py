@@ -18,6 +18,7 @@ from countersign.kube.words import listed
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.workstation.accounts import absent_accounts, accounts_in
 from countersign.workstation.arguments import command_parser, kubectl_of
+from countersign.workstation.autorun.coverage import coverage
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once, list_if_allowed
 from countersign.workstation.terminal import Terminal, bold, green, red, yellow
 
@@ -70,6 +71,7 @@ def doctor_command(arguments: Sequence[str]) -> int:
     parser.add_argument("-o", "--output", choices=["json"], help="print the findings as JSON")
     options = parser.parse_args(arguments)
     findings = examine(kubectl_of(options), SystemClock().now())
+    findings += [Finding(State.CHECK if each.remedy else State.OK, *each) for each in coverage()]
     in_force = all(finding.state is not State.FAILED for finding in findings)
     terminal = Terminal()
     if options.output:

@@ -22,6 +22,7 @@ from countersign.workstation.agent_login import Login, kubeconfig_with_token, pr
 from countersign.workstation.agent_setup import agent_documents
 from countersign.workstation.agent_token import LIFETIME, account_in, identity_of, not_yours
 from countersign.workstation.arguments import ask_for_dashes, command_parser, contexts_of, divided, kubectl_of
+from countersign.workstation.autorun.coverage import overrules_run
 from countersign.workstation.impersonation import why_not_held
 from countersign.workstation.kubectl import Cluster, KubectlError
 from countersign.workstation.program_name import program
@@ -117,13 +118,15 @@ def run_agent(
         for cluster in clusters:
             if new:
                 try:
-                    _make(cluster, agent, namespace, terminal)
+                    make_agent(cluster, agent, namespace, terminal)
                 except KubectlError as error:
                     raise not_yours(cluster, agent, error) if error.not_permitted else error from None
-            told |= dict.fromkeys(_log_in(own, cluster, agent, namespace))
+            told |= dict.fromkeys(log_in(own, cluster, agent, namespace))
         if child.starts_elsewhere(command[0]):
             said = f"{command[0]} may give its work to a program that already runs, or that runs elsewhere. That program may act as you, not as {agent}."
             terminal.say(yellow(said), f" Start {command[0]} first, and in it: {program()} run {agent} -- COMMAND")
+        elif overrules_run(command[0]):
+            terminal.say(yellow(f"The settings of {command[0]} win: its commands get the agent and the contexts that autorun has set."))
         else:
             for sentence in told:
                 terminal.say(sentence)
@@ -146,7 +149,7 @@ def run_agent(
         return child.run([path, *command[1:]], {**environment, "KUBECONFIG": str(own.kubeconfig)}, renew, own.due(SystemClock().now()))
 
 
-def _log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator[Part]:
+def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator[Part]:
     """Log the agent in to a cluster. Yields sentences that the person should read. Raises CountersignError."""
     identity = identity_of(cluster, agent)
     username = own.add(cluster, identity, namespace)
@@ -186,7 +189,7 @@ def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
     return not sponsors.isdisjoint(map(folded, (name_of(person), *items(person, "spec", "usernames"))))
 
 
-def _make(cluster: Cluster, agent: str, only_in: str, terminal: Terminal) -> None:
+def make_agent(cluster: Cluster, agent: str, only_in: str, terminal: Terminal, *, yes: bool = False) -> None:
     """Create the missing objects of the agent, after the person has agreed. Raises CountersignError if another agent has the name."""
     documents = agent_documents(agent, [username_of(cluster)], new_namespace=True, only_in=[only_in] if only_in else [])
     identity = next(each for each in documents if each["kind"] == "AgentIdentity")
@@ -194,7 +197,7 @@ def _make(cluster: Cluster, agent: str, only_in: str, terminal: Terminal) -> Non
         if account_in(live) != account_in(identity):
             raise CountersignError(f"There is an agent {agent!a} already, with another account: leave out --new, or choose another name.")
         identity["spec"] = live["spec"]  # its sponsors stay
-    add(cluster, terminal, documents)
+    add(cluster, terminal, documents, yes=yes)
 
 
 def _add_namespace(parser: argparse.ArgumentParser, more: str) -> None:

@@ -174,7 +174,7 @@ class Kubectl:
             stdin=subprocess.PIPE if document else keyboard,
             stdout=None if shown else subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env=environment if self._defaults else _without_defaults(environment),
+            env=environment if self._defaults else without_defaults(environment),
         ) as kubectl:
             try:
                 printed, said = _Reader(kubectl.stdout or io.BytesIO()), _Reader(kubectl.stderr)
@@ -230,7 +230,7 @@ def _show_warnings(said: str) -> None:
     sys.stderr.write(printable("".join(line for line in said.splitlines(keepends=True) if line.startswith("Warning: "))))
 
 
-def _without_defaults(environment: Mapping[str, str]) -> Mapping[str, str]:
+def without_defaults(environment: Mapping[str, str]) -> Mapping[str, str]:
     """Turn off the person's own defaults for kubectl's commands. With them, `get` could watch, and `delete` could wait for an answer.
 
     The same file can forbid login programs. Then it stays on, since a stranger's kubeconfig may name any program.
