@@ -62,13 +62,13 @@ def test_out_of_the_cluster_leaves_out_what_runs_and_nothing_else(chart: Chart) 
     assert outside < inside
 
 
-def test_no_namespace_is_made_and_no_hook_is_needed(chart: Chart) -> None:
+def test_only_the_historys_namespace_is_made_and_no_hook_is_needed(chart: Chart) -> None:
     objects = chart.objects()
-    assert not [obj for obj in objects if obj["kind"] in {"Namespace", "Pod", "Job"}]
+    assert [obj["metadata"]["name"] for obj in objects if obj["kind"] in {"Namespace", "Pod", "Job"}] == [f"{NAMESPACE}-history"]
     assert {obj["metadata"]["annotations"]["helm.sh/hook"] for obj in chart.hooks()} == {"test"}, (
         "none at installing, upgrading, uninstalling"
     )
-    assert {obj["metadata"].get("namespace", NAMESPACE) for obj in objects} == {NAMESPACE}
+    assert {obj["metadata"].get("namespace", NAMESPACE) for obj in objects} == {NAMESPACE, f"{NAMESPACE}-history"}
 
 
 @pytest.mark.parametrize("process", PROCESSES)

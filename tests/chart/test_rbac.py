@@ -75,6 +75,10 @@ def test_bindings(chart: Chart) -> None:
         ("ClusterRoleBinding", "ClusterRole", "countersign-webhook", ("countersign-webhook",)),
         ("ClusterRoleBinding", "ClusterRole", "countersign-webhook-listed", ("countersign-webhook", "countersign-operator")),
         ("ClusterRoleBinding", "ClusterRole", "countersign-operator", ("countersign-operator",)),
+        ("ClusterRoleBinding", "ClusterRole", "countersign-history", ("countersign-operator",)),
+        ("RoleBinding", "Role", "countersign-history-operator", ("countersign-operator",)),
+        ("RoleBinding", "Role", "countersign-history-records", ("countersign-webhook",)),
+        ("RoleBinding", "Role", "countersign-history-webhook", ("countersign-webhook",)),
         ("RoleBinding", "Role", "countersign-webhook", ("countersign-webhook",)),
         ("RoleBinding", "Role", "countersign-operator", ("countersign-operator",)),
     }
@@ -291,7 +295,7 @@ def test_an_agent_reads_no_secrets_unless_it_is_given_them_by_namespace(chart: C
 def test_the_rights_of_agents_outlive_the_release(chart: Chart) -> None:
     """Else uninstalling would take from a team's agents all that the docs told it to give them."""
     kept = {obj["metadata"]["name"] for obj in chart.objects() if "helm.sh/resource-policy" in obj["metadata"].get("annotations", {})}
-    assert kept == {"countersign-agent", "countersign-agent-builtin", "countersign-agent-secrets"}
+    assert kept == {"countersign-agent", "countersign-agent-builtin", "countersign-agent-secrets", "countersign-history"}
 
 
 def test_an_owner_says_who_is_an_agent(chart: Chart) -> None:

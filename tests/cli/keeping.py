@@ -1,14 +1,21 @@
-"""A cluster in which people have signed for deletions, and the operator keeps what they signed away."""
+"""A cluster in which people have signed for deletions, and the operator keeps what they signed away.
+
+The records have copies, as those of 588f86bd do.
+"""
 
 import base64
 import gzip
 import json
 from collections.abc import Callable, Sequence
+from copy import deepcopy
 from typing import Any
 
 import pytest
 
 from countersign.cli import kept
+from countersign.cli import undo as command
+from countersign.cli.kept_changes import Choice
+from countersign.cli.undo_run import Wishes
 from countersign.kube.document import Json, JsonObject, canonical, mapping, text
 from countersign.kube.times import render_time
 from countersign.workstation.kubectl import KubectlError
@@ -19,6 +26,10 @@ HOME = "countersign"
 MARK, UNDO, UNDONE, DISCARD = (f"kube-countersign.dev/{each}" for each in ("kept", "undo", "undone", "discard"))
 LATER = NOW + 24 * HOUR
 """When somebody runs the command."""
+
+
+def undo(cluster, terminal, name, now, **wishes):
+    return command.undo(cluster, terminal, Choice(names=[name]), now, Wishes(**wishes))
 
 
 def manifest(kind: str, name: str, namespace: str = "", api: str = "v1", **spec: Any) -> Json:
@@ -37,6 +48,7 @@ class KeepingCluster(FakeKubectl):
         monkeypatch.setenv("NO_COLOR", "1")
         self.operator_works = True
         self.refused: dict[str, KubectlError] = {}
+        self.unreadable: set[str] = set()
         self.made = 0
         self.on_write: Callable[[], None] = lambda: None
         binding = manifest("ClusterRoleBinding", "countersign-operator")
@@ -133,21 +145,27 @@ class KeepingCluster(FakeKubectl):
         new = {"uid": f"made-{self.made}", "creationTimestamp": render_time(LATER)}
         return super().write(verb, {**document, "metadata": {**document["metadata"], **new}}, *arguments)
 
-    def create(self, documents: list[JsonObject]) -> list[str]:
-        created = []
-        for each in documents:
-            try:
-                self.write("create", each)
-            except KubectlError:
-                continue
-            group = text(each, "apiVersion").rpartition("/")[0]
-            created.append(f"{each['kind'].lower()}{'.' if group else ''}{group}/{each['metadata']['name']}")
-        return created
+    def raw(self, verb: str, path: str, document: Any = None) -> Any:
+        """It knows no selectors and no versions."""
+        steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
+        namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
+        if plural in self.unreadable:
+            raise KubectlError("no", f'Error from server (Forbidden): User "dan" cannot get resource "{plural}"')
+        if verb == "create":
+            return self.write(verb, document)
+        if not name:
+            return {"items": [deepcopy(each) for key, each in self.objects.items() if key[0] == plural and namespace in ("", key[1])]}
+        found = self._get(plural, [name, f"--namespace={namespace}"])
+        if verb == "delete":
+            del self.objects[plural, namespace, name]
+        elif verb == "replace":
+            self.put(found := {**document, **({"status": found["status"]} if "status" in found else {})})
+        return found
 
     def act(self) -> None:
         if not self.operator_works:
             return
-        for name, record in list(self.named("configmaps").items()):
+        for name, record in [(key[2], each) for key, each in self.objects.items() if key[:2] == ("configmaps", HOME)]:
             notes = record["metadata"]["annotations"]
             disks = [each for each in self.named("persistentvolumes").values() if name in text(each, "metadata", "annotations", MARK)]
             if DISCARD in notes:

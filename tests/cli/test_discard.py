@@ -3,9 +3,8 @@
 import pytest
 
 from countersign.cli.discard import discard
-from countersign.cli.undo import undo
 from countersign.kube.errors import CountersignError
-from tests.cli.keeping import LATER, KeepingCluster
+from tests.cli.keeping import LATER, KeepingCluster, undo
 
 
 @pytest.fixture

@@ -8,13 +8,13 @@ import json
 import pytest
 
 from countersign.cli.kept import own_login
-from countersign.cli.undo import show_kept, undo
+from countersign.cli.undo import show_kept
 from countersign.kube.document import text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.workstation.kubectl import KubectlError
 from countersign.workstation.terminal import NoTerminalError, Terminal
-from tests.cli.keeping import HOME, LATER, UNDO, UNDONE, KeepingCluster, manifest
+from tests.cli.keeping import HOME, LATER, UNDO, UNDONE, KeepingCluster, manifest, undo
 from tests.support.objects import HOUR, NOW
 
 KIRO = "system:serviceaccount:agents:kiro"
@@ -131,9 +131,12 @@ def test_what_exists_is_left_as_it_is(cluster):
     assert undo(cluster, cluster.typing(), "payments", LATER, yes=True, into_existing=True) == 1
     assert cluster.bound() == {"data-1": OLD["data-1"]}
     assert cluster.named("deployments")["api"]["spec"] == {"replicas": 1}
-    assert "The claim payments/data-0 exists, with another volume. Its old one, pv-payments-1-0, is kept until" in cluster.shown
-    assert "kubectl patch pv new --patch " in cluster.shown, "with the claim, its present data would go"
-    assert "Not changed, since they already exist: deployment.apps/api" in cluster.shown
+    assert (
+        "persistentvolumeclaims payments/data-0. It exists, with another volume. Its old one, pv-payments-1-0, is kept until"
+        in cluster.shown
+    )
+    assert "--replace exchanges them" in cluster.shown
+    assert "Not changed, since they already exist: deployments.apps payments/api" in cluster.shown
 
 
 @pytest.mark.parametrize("is_waiting", [False, True])
@@ -173,7 +176,7 @@ def test_a_claim_that_fails_in_one_of_several_namespaces_is_told(cluster, monkey
 
     monkeypatch.setattr(cluster, "write", refusing)
     assert undo(cluster, cluster.typing("y"), "team", LATER) == 1
-    assert "Not created: persistentvolumeclaim/data. exceeded quota" in cluster.shown
+    assert "Not back: persistentvolumeclaims two/data. exceeded quota" in cluster.shown
 
 
 def test_a_volume_that_somebody_has_deleted_is_told(cluster):
@@ -183,7 +186,7 @@ def test_a_volume_that_somebody_has_deleted_is_told(cluster):
     cluster.objects["persistentvolumes", "", OLD["data-1"]]["spec"]["claimRef"].pop("uid")
     with pytest.raises(CountersignError, match="Gave up after two minutes of waiting until all claims have their old volumes"):
         undo(cluster, cluster.typing(), "payments", LATER, yes=True)
-    assert "The volume of claim payments/data-0 is gone, and its data with it." in cluster.shown
+    assert "payments/data-0. Its volume is gone, and its data with it." in cluster.shown
     assert list(cluster.named("persistentvolumeclaims")) == ["data-1"], "one without its volume would start empty"
 
 
@@ -193,30 +196,22 @@ def test_what_exists_is_tried_only_once(cluster):
     undo(cluster, cluster.typing("y"), "payments", LATER)
     before = cluster.made
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
-    assert cluster.made == before + 1
-    assert "Not changed, since they already exist: deployment.apps/api" in cluster.shown
+    assert cluster.made == before
 
 
-def test_who_may_not_read_workloads_hears_what_they_could_not_create(cluster, monkeypatch):
+def test_who_may_not_read_workloads_hears_what_they_could_not_create(cluster):
     cluster.keep()
-    cluster.refused["api"] = KubectlError("no", 'Error from server (Forbidden): User "dan" cannot create resource "deployments"')
-    ask = cluster.text
-
-    def text_of(*arguments):
-        if arguments[1] == "deployment.apps":
-            raise KubectlError("no", 'Error from server (Forbidden): User "dan" cannot get resource "deployments"')
-        return ask(*arguments)
-
-    monkeypatch.setattr(cluster, "text", text_of)
+    cluster.unreadable.add("deployments")
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert 'Not created: deployment.apps/api. Error from server (Forbidden): User "dan" cannot create' in cluster.shown
+    assert "Not back: deployments.apps payments/api. You may not read it." in cluster.shown
+    assert cluster.bound() == OLD
 
 
 def test_what_could_not_be_created_is_told_with_its_reason(cluster):
     cluster.keep()
     cluster.refused["api"] = KubectlError("The image is not signed.", "Error from server (Forbidden): …")
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert "Not created: deployment.apps/api. The image is not signed." in cluster.shown
+    assert "Not back: deployments.apps payments/api. The image is not signed." in cluster.shown
     assert "Mend the causes, then run the same line again." in cluster.shown
     assert cluster.bound() == OLD
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from countersign.cli.undo import show_kept, undo
+from countersign.cli.undo import show_kept
 from countersign.kube.times import render_time
-from tests.cli.keeping import LATER, KeepingCluster, manifest
+from tests.cli.keeping import LATER, KeepingCluster, manifest, undo
 from tests.support.objects import HOUR, NOW
 
 CLAIM = {"group": "", "resource": "persistentvolumeclaims", "namespace": "payments", "name": "data-db-0", "uid": "uid-payments-1-0"}
@@ -44,7 +44,7 @@ def test_a_set_whose_volume_is_gone_is_not_started(cluster):
     del cluster.objects["persistentvolumes", "", "pv-payments-1-0"]
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
     assert (list(cluster.named("statefulsets")), list(cluster.named("deployments"))) == ([], ["api"])
-    assert "Not started: statefulset.apps/db" in cluster.shown
+    assert "Not back: statefulsets.apps payments/db. It is not started" in cluster.shown
 
 
 def test_a_namespace_that_was_only_emptied_comes_back(cluster):

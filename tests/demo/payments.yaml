@@ -73,3 +73,8 @@ spec:
   accessModes: [ReadWriteOnce]
   persistentVolumeReclaimPolicy: Delete
   hostPath: {path: /tmp/countersign-demo/payments-2}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: signing-key, namespace: payments}
+stringData: {key: only copy}

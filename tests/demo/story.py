@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from countersign.kube.clock import SystemClock
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.people import APPROVE
 from tests.demo.person import Person
@@ -53,7 +54,14 @@ class Story:
             ("A second human signs", self.sign),
             ("The same request passes, once", self.delete),
             ("Who did what", self.account),
-            *([] if self.plain else [("It was the wrong one: a human undoes it", self.undo)]),
+            *(
+                []
+                if self.plain
+                else [
+                    ("It was the wrong one: a human undoes it", self.undo),
+                    ("What needs no signature can be undone, too", self.take_back),
+                ]
+            ),
         ]
         for number, (title, step) in enumerate(steps, 1):
             self.stage.title(number, len(steps), title)
@@ -95,13 +103,25 @@ class Story:
         expect("NotFound" in gone.stderr, f"the namespace was to be gone; kubectl says: {gone.stdout}{gone.stderr}")
 
     def undo(self) -> None:
-        self.stage.say("What people sign away is kept for a week: the volumes, and copies of what ran there.")
+        self.stage.say("What people sign away is kept for a week: the volumes, and every object, with the Secrets.")
         ran = self._ok(self.alice, f"kubectl countersign undo {NAMESPACE}", answers=[("Bring it back? [y/N] ", "y")])
         expect(f"Namespace {NAMESPACE} is back." in ran.text, "all of it was to come back")
         self.stage.say("The signature was for that one object, by its UID. What came back is protected again.")
         ran = self._fails(self.kiro, f"kubectl delete namespace {NAMESPACE} 2>&1 | head -n 1")
         expect("WAITING FOR HUMAN SIGNATURES" in ran.text and self.request not in ran.text, "it was to wait for a signature of its own")
         self._still_there()
+
+    def take_back(self) -> None:
+        self.stage.say("Kiro tries smaller steps. They are ordinary work, so they pass, and Countersign keeps what was there before.")
+        since = SystemClock().now().isoformat(timespec="seconds")
+        self._ok(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
+        self._ok(self.kiro, f"kubectl -n {NAMESPACE} delete secret signing-key")
+        self._ok(self.alice, f"kubectl countersign changes --by kiro --since {since}")
+        self._ok(self.alice, f"kubectl countersign undo --by kiro --since {since}", answers=[("Take it back? [y/N] ", "y")])
+        found = self.cluster.kubectl(
+            "admin", "-n", NAMESPACE, "get", "secret/signing-key", "deployment/api", "-o", "jsonpath={..data.key} {..spec.replicas}"
+        )
+        expect(found.stdout == "b25seSBjb3B5 4", f"the key and the replicas were to be back; kubectl says: {found.stdout}{found.stderr}")
 
     def account(self) -> None:
         self.stage.say("Every decision is on record, in a log that shows if anybody changes or removes a line.")

@@ -84,7 +84,8 @@ def is_kept(thing: str) -> bool:
     """
     return (
         OURS in thing
-        or thing.startswith("configmaps countersign/delete-")
+        or thing.startswith(("configmaps countersign/delete-", "configmaps countersign/own-work-", "namespaces /countersign-history"))
+        or thing.partition(" countersign-history/")[0] in ("configmaps", "secrets", "serviceaccounts")
         or thing in {f"clusterroles.rbac.authorization.k8s.io /countersign-agent{part}" for part in ("", "-builtin", "-secrets")}
     )
 

@@ -97,7 +97,7 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
     assert f"system:serviceaccount:agents:kiro has created a new namespace {namespace}, " in ran.text
     assert phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
-    assert "Not changed, since they already exist: configmap/settings\n" in ran.text
+    assert f"Not changed, since they already exist: configmaps {namespace}/settings." in ran.text
     assert cluster.api.get(f"{settings}/settings")["data"] == {"currency": "USD"}
     assert cluster.api.exists(path("deployments", "api", namespace=namespace))
     for url in (path("persistentvolumeclaims", "data", namespace=namespace), path("namespaces", namespace)):
@@ -178,3 +178,23 @@ def test_an_emptied_namespace_comes_back_and_the_signature_ends(cluster, namespa
     ran = Person.at(cluster.paths, "alice", tmp_path).run(f"kubectl countersign undo {namespace} --yes")
     assert ran.code == 0, ran.text
     cluster.delete("kiro", url).held()
+
+
+def test_replace_puts_the_new_objects_aside(cluster, namespace, disk, tmp_path):
+    alice, newer = Person.at(cluster.paths, "alice", tmp_path), unique("newer")
+    delete(cluster, namespace)
+    cluster.namespace(name=namespace, user="kiro")
+    cluster.api.create(path("persistentvolumes"), volume(newer, policy="Delete", claimRef={"namespace": namespace, "name": "data"}))
+    cluster.api.create(path("persistentvolumeclaims", namespace=namespace), claim())
+    user = deployment("api", replicas=0)
+    user["spec"]["template"]["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    cluster.api.create(path("deployments", namespace=namespace), user)
+    cluster.api.create(path("configmaps", namespace=namespace), manifest("ConfigMap", "settings", data={"currency": "USD"}, immutable=True))
+    waiting.until(lambda: phase(cluster, namespace) == "Bound", "the claim was to be bound")
+    ran = alice.run(f"kubectl countersign undo {namespace} --replace --yes")
+    assert ran.code == 0, ran.text
+    assert cluster.api.get(path("persistentvolumeclaims", "data", namespace=namespace))["spec"]["volumeName"] == disk.name
+    assert cluster.api.get(path("persistentvolumes", newer))["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+    assert "volumes" not in cluster.api.get(path("deployments", "api", namespace=namespace))["spec"]["template"]["spec"]
+    assert cluster.api.get(path("configmaps", "settings", namespace=namespace))["data"] == {"currency": "EUR"}
+    assert "-  currency: USD" in alice.run(f"kubectl countersign changes {namespace}/settings").text

@@ -10,7 +10,6 @@ import pytest
 from countersign.decision.answer import Reason
 from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
-from countersign.operator import copies
 from tests.operator._keeping import MARK, disk, phase, policy, record, see
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import Operator
@@ -18,19 +17,21 @@ from tests.support.replicas import KIRO_USER, request_in
 from tests.support.world import path_of
 from tests.webhook._reviews import approved
 
+ALL = "every object in it, with Secrets (not counted)"
+
 
 def test_a_signed_deletion_passes_once_its_volumes_are_kept(story, operator):
     volume = disk(story.world)
     story.world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"})
     request = request_in(story.delete())
-    assert see(operator)["kept"] == "Kept for 7d after the deletion: 1 volume, 50 GiB. Lost for good: load balancer payments/web."
+    assert see(operator)["kept"] == f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
     story.sign(request)
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (False, Reason.NOT_KEPT)
     assert volume in answer.message
     status = see(operator)
     assert status["outcome"] == "Approved"
-    assert status["kept"] == "Kept until 2026-11-29: 1 volume, 50 GiB. Lost for good: load balancer payments/web."
+    assert status["kept"] == f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
     assert policy(story.world, volume) == ("Retain", True)
     claim = story.world.get("persistentvolumeclaims", "ledger", namespace="payments") or {}
     mark = (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
@@ -120,64 +121,29 @@ def test_more_volumes_are_kept_than_one_answer_lists(story, operator):
     assert story.delete().allowed
 
 
-def test_the_record_has_copies_that_can_be_created_again(story, operator):
+def test_the_record_has_the_claims_and_nothing_else(story, operator):
     world = story.world
-    applied = "kubectl.kubernetes.io/last-applied-configuration"
-    notes = {"pv.kubernetes.io/bind-completed": "yes", applied: "{}", "team": "ledger"}
+    notes = {"pv.kubernetes.io/bind-completed": "yes", "kubectl.kubernetes.io/last-applied-configuration": "{}", "team": "ledger"}
     disk(world, annotations=notes, finalizers=["kubernetes.io/pvc-protection"])
-    world.create(
-        "configmaps", "settings", namespace="payments", data={"a": "b"}, labels={"app": "web", "kube-countersign.dev/agent": "kiro"}
-    )
-    world.create("configmaps", "kube-root-ca.crt", namespace="payments", data={"ca.crt": "x"})
-    world.create("secrets", "password", namespace="payments", data={"a": "b"})
-    ports = [{"port": 80, "nodePort": 30080}]
-    world.create("services", "web", namespace="payments", spec={"clusterIP": "10.0.0.7", "clusterIPs": ["10.0.0.7"], "ports": ports})
-    world.create("services", "peers", namespace="payments", spec={"clusterIP": "None", "clusterIPs": ["None"]})
-    world.create("deployments", "web", namespace="payments", spec={"replicas": 2}, status={"replicas": 2})
-    owned = {"metadata": {"namespace": "payments", "ownerReferences": [{"kind": "Database", "name": "x", "uid": "u", "controller": True}]}}
-    world.put(path_of("statefulsets", "made", namespace="payments"), owned)
-    world.update("namespaces", "payments", lambda live: live["metadata"].update(labels={"kube-countersign.dev/accounts": "agents"}))
+    disk(world, "web-0-scratch", ownerReferences=[{"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": "u"}])
+    world.create("configmaps", "settings", namespace="payments", data={"a": "b"})
     request = approved(story)
     see(operator)
     written = record(world, request) or {}
     assert written["metadata"]["labels"] == {MARK: "true"}
     said = json.loads(written["data"]["record"])
     assert (said["request"], said["target"]["name"], said["signers"]) == (request, "payments", ["bob"])
-    assert said["requester"] == KIRO_USER.username
-    assert "Secrets" in said["notCopied"]
-    assert any("NetworkPolicies" in each for each in said["notCopied"]), "without them, what comes back is open to all"
-    objects = json.loads(gzip.decompress(base64.b64decode(written["binaryData"]["objects.json.gz"])))
-    claim = {"name": "ledger", "namespace": "payments", "annotations": {"team": "ledger"}}
-    assert [(each["kind"], each["metadata"]["name"]) for each in objects] == [
-        ("Namespace", "payments"),
-        ("PersistentVolumeClaim", "ledger"),
-        ("ConfigMap", "settings"),
-        ("Service", "web"),
-        ("Service", "peers"),
-        ("Deployment", "web"),
-    ]
-    home = {"name": "payments", "labels": {"kube-countersign.dev/accounts": "agents"}}  # its accounts are agents again
-    assert objects[0] == {"apiVersion": "v1", "kind": "Namespace", "metadata": home}
-    assert objects[1]["metadata"] == claim
-    assert objects[1]["spec"] == {"volumeName": "pv-ledger", "storageClassName": "fast"}
-    assert objects[2]["metadata"]["labels"] == {"app": "web"}
-    assert objects[3]["spec"] == {"clusterIP": "10.0.0.7", "clusterIPs": ["10.0.0.7"], "ports": ports}
-    assert objects[4]["spec"] == {"clusterIP": "None", "clusterIPs": ["None"]}
-    assert objects[5] == {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": "web", "namespace": "payments"},
-        "spec": {"replicas": 2},
-    }
+    assert said["history"] == {"uids": [said["target"]["uid"]], "since": "2026-11-22T11:59:00Z", "usable": "2026-11-22T13:01:00Z"}
+    [claim] = json.loads(gzip.decompress(base64.b64decode(written["binaryData"]["objects.json.gz"])))
+    assert claim["metadata"] == {"name": "ledger", "namespace": "payments", "annotations": {"team": "ledger"}}
+    assert claim["spec"] == {"volumeName": "pv-ledger", "storageClassName": "fast"}
 
 
-def test_what_does_not_fit_is_named(story, operator, monkeypatch):
-    monkeypatch.setattr(copies, "_MOST_UNPACKED", 500)
-    story.world.create("configmaps", "large", namespace="payments", data={"a": "b" * 600})
-    story.world.create("configmaps", "small", namespace="payments", data={"a": "b"})
-    request = approved(story)
-    see(operator)
-    assert json.loads((record(story.world, request) or {})["data"]["record"])["notCopied"][0] == "ConfigMap large, which is too large"
+def test_reviewers_read_which_pods_do_not_come_back(story, operator):
+    story.world.create("pods", "licenses", namespace="payments")
+    story.world.put(path_of("pods", "web", namespace="payments"), {"metadata": {"ownerReferences": [{"controller": True}]}})
+    request_in(story.delete())
+    assert see(operator)["kept"].endswith(". Lost for good: Pod licenses, which has no controller.")
 
 
 def test_reviewers_read_how_much_cannot_be_kept(story, operator):
@@ -185,7 +151,7 @@ def test_reviewers_read_how_much_cannot_be_kept(story, operator):
         story.world.create("kafkatopics", f"orders-{number}", namespace="payments", spec={})
     request_in(story.delete())
     kept = see(operator)["kept"]
-    assert kept.startswith("Kept for 7d after the deletion: a copy of what runs there. Lost for good: ")
+    assert kept.startswith(f"Kept for 7d after the deletion: {ALL}. Lost for good: ")
     assert kept.count("orders-") == 5
     assert kept.endswith("; and 2 more kafkatopics.")
 
@@ -225,25 +191,22 @@ def test_the_claims_of_an_owner(story, operator):
     assert story.main.ask(asked).allowed
     packed = (record(world, request) or {})["binaryData"]["objects.json.gz"]
     kinds = [each["kind"] for each in json.loads(gzip.decompress(base64.b64decode(packed)))]
-    assert kinds == ["PersistentVolumeClaim", "Thing"], "the world's own word for a StatefulSet"
+    assert kinds == ["PersistentVolumeClaim"]
 
 
-@pytest.mark.parametrize(("plural", "kept"), [("deployments", "a copy of it"), ("services", "a copy of it"), ("secrets", "")])
-def test_what_has_no_claims_is_copied_too(story, operator, plural, kept):
-    """But never a Secret, which teams may list as a guarded kind."""
+@pytest.mark.parametrize(
+    ("plural", "kept"), [("deployments", "a copy of it"), ("services", "a copy of it"), ("secrets", "the object and what it owns")]
+)
+def test_what_has_no_claims_has_a_record_too(story, operator, plural, kept):
     world = story.world
     story.change("protectedenvironments", "default", resources=[{"group": "", "resource": "secrets"}])
     world.create(plural, "web", namespace="payments", spec={"replicas": 3})
     asked = world.deletion(KIRO_USER, plural, "web", namespace="payments")
     request = request_in(story.main.ask(asked))
-    assert see(operator).get("kept", "") == (f"Kept for 7d after the deletion: {kept}." if kept else "")
+    assert see(operator).get("kept", "") == (f"Kept for 7d after the deletion: {kept}.")
     story.sign(request)
     assert see(operator)["outcome"] == "Approved"
-    written = record(world, request)
-    assert (written is not None) == bool(kept)
-    if written:
-        [copy] = json.loads(gzip.decompress(base64.b64decode(written["binaryData"]["objects.json.gz"])))
-        assert (copy["metadata"]["name"], copy["spec"]) == ("web", {"replicas": 3})
+    assert record(world, request) is not None
 
 
 @pytest.mark.parametrize("how", ["expired", "rejected"])
@@ -315,7 +278,7 @@ def test_a_rejection_while_the_deletion_is_under_way_takes_no_data(story, operat
     story.world.update(plural, going, lambda document: document["metadata"].update(ends), **home)
     for _ in range(3):
         status = see(operator, after=MINUTE)
-        assert (status["outcome"], status["kept"]) == ("Rejected", "Kept until 2026-11-29: 1 volume, 50 GiB.")
+        assert (status["outcome"], status["kept"]) == ("Rejected", f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}.")
     assert policy(story.world, volume) == ("Retain", True)
     assert record(story.world, request) is not None
 
@@ -337,4 +300,4 @@ def test_an_operator_that_ends_before_it_has_said_so_has_kept_the_data(story, op
         after.look(after.lifecycle)
     after.watches.unheard = ""
     status = see(after, after=MINUTE)
-    assert (status["outcome"], status["kept"]) == ("Executed", "Kept for 7d after the deletion: 1 volume, 50 GiB.")
+    assert (status["outcome"], status["kept"]) == ("Executed", f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}.")

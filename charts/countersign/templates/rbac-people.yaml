@@ -68,3 +68,53 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterrolebindings]
   verbs: [get, create]
+---
+# For people on call: `changes`, and `undo` of all but Secrets, roles, bindings and custom resources (docs/undo.md). Nobody is bound to it.
+# It creates workloads in every namespace, so give it only to people who could have `edit` there.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-undo
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings]
+  resourceNames: [countersign-history, countersign-operator]
+  verbs: [get]
+- apiGroups: [kube-countersign.dev]
+  resources: [changerequests]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [persistentvolumes, pods]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [patch]
+- apiGroups: [""]
+  resources: [configmaps, endpoints, limitranges, namespaces, nodes, persistentvolumeclaims, podtemplates, replicationcontrollers, resourcequotas, serviceaccounts, services]
+  verbs: [get, list, create, update]
+- apiGroups: [apps]
+  resources: [daemonsets, deployments, replicasets, statefulsets]
+  verbs: [get, list, create, update]
+- apiGroups: [autoscaling]
+  resources: [horizontalpodautoscalers]
+  verbs: [get, list, create, update]
+- apiGroups: [batch]
+  resources: [cronjobs, jobs]
+  verbs: [get, list, create, update]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [get, list, create, update]
+- apiGroups: [networking.k8s.io]
+  resources: [ingressclasses, ingresses, networkpolicies]
+  verbs: [get, list, create, update]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, create, update]
+- apiGroups: [scheduling.k8s.io]
+  resources: [priorityclasses]
+  verbs: [get, list, create, update]
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [get, list, create, update]

@@ -1,5 +1,6 @@
 """`kubectl countersign discard`: deletes the kept data of signed deletions early."""
 
+import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -15,11 +16,12 @@ from countersign.cli.kept import (
     until,
     volume_lines,
 )
+from countersign.cli.kept_changes import Choice, Store
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, KubectlError
 from countersign.workstation.terminal import Terminal, bold, green, red
 
 _EXAMPLES: Final = """\
@@ -29,20 +31,27 @@ _EXAMPLES: Final = """\
 
 def discard_command(arguments: Sequence[str]) -> int:
     parser = command_parser("discard", "Delete the kept data of a signed deletion now. Then nobody can undo the deletion.", _EXAMPLES)
-    parser.add_argument("name", nargs="?", metavar="NAME", help="as `undo` lists it")
+    parser.add_argument("name", nargs="?", metavar="NAME", help="as `undo` or `changes` lists it")
     parser.add_argument("--all", action="store_true", help="delete all kept data, before uninstalling")
     parser.add_argument("-y", "--yes", action="store_true", help="delete it without asking")
+    parser.add_argument("--secret", metavar="NAMESPACE/NAME", help="delete the old values of one Secret; this never needs a second human")
     options = parser.parse_args(arguments)
-    if bool(options.name) == options.all:
-        parser.error("say what to delete: a NAME, or --all")
+    if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
+        parser.error("say what to delete: a NAME, --secret, or --all")
     cluster = kubectl_of(options)
-    with own_login(cluster, f"discard {options.name or '--all'}"):
+    with own_login(cluster, shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))])):
+        if options.secret:
+            return discard_changes(cluster, Terminal(), options.secret, yes=options.yes, secret=True)
         return discard(cluster, Terminal(), options.name or "", yes=options.yes)
 
 
 def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool = False) -> int:
     """Delete the kept data of one deletion; without a name, of all. Returns when the disks are gone. Raises CountersignError."""
-    chosen = [newest(cluster, terminal, name)] if name else records(cluster)
+    chosen = records(cluster)
+    if name:
+        if (found := newest(cluster, terminal, chosen, name)) is None:
+            return discard_changes(cluster, terminal, name, yes=yes)
+        chosen = [found]
     volumes = {
         volume: each
         for volume, each in marked_volumes(cluster).items()
@@ -74,6 +83,26 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
             "If somebody can still make a signed deletion of these volumes, Countersign keeps them again after a minute. "
             "If you want to uninstall Countersign, do it now."
         )
+    return 0
+
+
+def discard_changes(cluster: Cluster, terminal: Terminal, name: str, *, yes: bool = False, secret: bool = False) -> int:
+    """Delete one change, or all of one object. `secret`: only the old values of a Secret; `changes` still lists it. Raises CountersignError."""
+    store = Store(cluster)
+    entries = [each for each in store.chosen(Choice(names=[name])) if not secret or each.place.kind == "secrets"]
+    if not entries:
+        raise CountersignError(f"No Secret {name!a} is kept.")
+    terminal.say(bold(f"Keep no longer: {', '.join(sorted({each.place.words for each in entries}))}. Changes: {len(entries)}"))
+    if not yes and ask(terminal, f"Nobody can undo them then. To go on, type {name}: ", "--yes") != name:
+        raise CountersignError("Nothing was changed.")
+    for entry in entries:
+        for resource in (*([] if secret else ["configmaps"]), *(["secrets"] if entry.sealed else [])):
+            try:
+                cluster.raw("delete", f"{store.root}/{resource}/{entry.name}")
+            except KubectlError as error:
+                if not error.not_found:
+                    raise
+    terminal.say(green("Done."), " Backups of etcd may still have the old values.")
     return 0
 
 

@@ -12,10 +12,15 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from countersign.cli.change_requests import username_of
+from countersign.cli.kept_changes import Choice, Store, look
+from countersign.history.entry import DELETE, Entry, Place
+from countersign.history.kinds import CLAIMS, is_custom
+from countersign.history.plan import Action, Change, plan
+from countersign.history.signed import Signed, signed_in
 from countersign.kube.document import JsonObject, items, mapping, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.resources.names import ANNOTATION_REVOKED, ANNOTATION_UNDO, GROUP, LABEL_KEPT, UNDONE
+from countersign.resources.names import ANNOTATION_REVOKED, ANNOTATION_UNDO, ANNOTATION_UNUSED, GROUP, LABEL_KEPT, UNDONE
 from countersign.resources.quantity import bytes_in
 from countersign.reviewing.change_requests import in_one_unit, name_of, target_of
 from countersign.workstation.kubectl import NOT_INSTALLED, Cluster, KubectlError, at_once
@@ -75,12 +80,34 @@ class Record(NamedTuple):
         """The UIDs of the namespaces that already get the data back."""
         return list(filter(None, text(self.annotations, ANNOTATION_UNDO).split(",")))
 
-    def objects(self) -> Sequence[JsonObject]:
+    @property
+    def signed(self) -> Signed | None:
+        return signed_in(self.told, unused=ANNOTATION_UNUSED in self.annotations)
+
+    def copies(self) -> list[Change]:
+        """Its claims, as if the history had them. A record of an earlier version has other kinds, too."""
         from base64 import b64decode  # noqa: PLC0415  # only undo needs them
         from gzip import decompress  # noqa: PLC0415  # the same
 
-        found: Sequence[JsonObject] = parse(decompress(b64decode(self.packed))) if self.packed else ()
+        found, at = [], parse_time(text(self.told, "approved"))
+        for each in parse(decompress(b64decode(self.packed))) if self.packed else ():
+            (group, _, version), kind = text(each, "apiVersion").rpartition("/"), text(each, "kind").lower()
+            is_target = not self.is_namespace and kind != "persistentvolumeclaim"
+            resource = text(self.target, "resource") if is_target else f"{kind}es" if kind.endswith("s") else f"{kind}s"
+            place = Place(group, version, resource, text(each, "metadata", "namespace"), name_of(each))
+            found.append(Change(Entry(self.name, at, at, DELETE, place), {"object": each}))
         return found
+
+    def changes(self, store: Store) -> list[Change]:
+        """All that went by this deletion. Raises KubectlError."""
+        signed, within = self.signed, self.called if self.is_namespace else text(self.target, "namespace")
+        found = (
+            store.opened([each for each in store.entries(Choice(since=signed.since, namespace=within)) if signed.has(each)])
+            if signed
+            else []
+        )
+        whole = {each.entry.place for each in found if each.body}
+        return [*found, *(each for each in self.copies() if each.entry.place not in whole)]
 
 
 @contextmanager
@@ -98,7 +125,7 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
             raise CountersignError(f"Agents cannot do this. Ask the person you work for to run: {program()} {command}") from None
         if error.not_permitted:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis runs with your own login, which lacks that right. Somebody who has it can run: {program()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis runs with your own login, which lacks that right. An administrator, or somebody with the ClusterRole countersign-undo, can run: {program()} {command}"
             ) from None
         raise
 
@@ -127,16 +154,18 @@ def records(cluster: Cluster) -> list[Record]:
     )
 
 
-def newest(cluster: Cluster, terminal: Terminal, name: str) -> Record:
-    """The record of the latest deletion of the object with this name. Raises CountersignError if there is none."""
-    found = [each for each in records(cluster) if name in (each.name, each.called)]
+def newest(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: str) -> Record | None:
+    """The record of the latest deletion of the object with this name. Raises CountersignError for a namespace that still has all."""
+    found = [each for each in kept if name in (each.name, each.called)]
     if not found:
-        raise CountersignError(f"No data of {name!a} is kept. To list what can come back: {program()} undo")
+        return None
     standing = still_there(cluster, found)
     made = [each for each in found if each.name not in standing]
+    if not made and not found[0].is_namespace:
+        return None  # the history may have a change, such as a signed stop
     if not made:
         raise CountersignError(
-            f"Nothing was deleted: {found[0].words} is still there. People signed for its deletion, but nobody has deleted it."
+            f"Nothing was deleted: {found[0].words} is still there. To see what was changed: {program()} changes -n {found[0].called}"
         )
     if made[1:]:
         older = ", ".join(f"{each.name} ({text(each.told, 'approved')})" for each in made[1:])
@@ -154,20 +183,18 @@ def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
         asked.setdefault((each.resource, text(each.target, "namespace")), []).append(text(each.target, "name"))
     found = at_once(*(partial(present, cluster, resource, names, place) for (resource, place), names in asked.items())) if asked else []
     alive = {text(each, "metadata", "uid") for some in found for each in some if not is_ending(each)}
-    standing = [each for each in kept if text(each.target, "uid") in alive]
+    standing = [each for each in kept if text(each.target, "uid") in alive or ANNOTATION_UNUSED in each.annotations]
     names = [text(disk, "name") for each in standing for disk in items(each.told, "volumes")]
     free = {name_of(disk) for disk in present(cluster, "persistentvolumes", names) if text(disk, "status", "phase") != "Bound"}
     standing = [each for each in standing if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))]
-    return {each.name for each in standing if not (each.is_namespace and _lacks_a_copy(cluster, each))}
+    return {each.name for each in standing if not (each.is_namespace and _was_emptied(cluster, each))}
 
 
-def _lacks_a_copy(cluster: Cluster, record: Record) -> bool:
-    copies: dict[str, list[str]] = {}
-    for each in record.objects():
-        if text(each, "kind") not in ("Namespace", "PersistentVolumeClaim"):
-            kind = f"{text(each, 'kind').lower()}.{text(each, 'apiVersion').rpartition('/')[0]}".rstrip(".")
-            copies.setdefault(kind, []).append(name_of(each))
-    return any(len(present(cluster, kind, names, record.called)) < len(names) for kind, names in copies.items())
+def _was_emptied(cluster: Cluster, record: Record) -> bool:
+    changes = [each for each in record.changes(Store(cluster)) if each.entry.place.kind not in ("namespaces", CLAIMS)]
+    steps = plan(changes, look(cluster, (each.entry.place for each in changes)))
+    gone = (Action.BRING_BACK, Action.CANNOT, Action.FINISH, *([Action.DIFFERS] if record.signed else []))
+    return any(each.action in gone for each in steps)
 
 
 def volumes_of(cluster: Cluster, kept: Iterable[Record]) -> Mapping[str, JsonObject]:
@@ -208,7 +235,7 @@ def present(cluster: Cluster, resource: str, names: Iterable[str], namespace: st
             return [each for each in items(cluster.read("get", resource, *place), "items") if name_of(each) in names]
         answer = cluster.text("get", resource, *names, *place, "--ignore-not-found", "-o", "json")
     except KubectlError as error:
-        if "the server doesn't have a resource type" in error.answer:
+        if "the server doesn't have a resource type" in error.answer or (error.forbidden and is_custom(resource.partition(".")[2])):
             return ()
         raise
     found = parse(answer) if answer.strip() else {"items": []}
@@ -228,10 +255,10 @@ def mark(cluster: Cluster, record: Record, notes: Mapping[str, str | None], *, d
 
 def until(terminal: Terminal, holds: Callable[[], bool], what: str, remedy: str) -> None:
     """Wait, and say so if it takes long. Raises CountersignError after two minutes."""
-    for look in range(_PATIENCE):
+    for attempt in range(_PATIENCE):
         if holds():
             return
-        if look == _SOON:
+        if attempt == _SOON:
             terminal.say(f"Waiting until {what} ...")
         time.sleep(_SECONDS)
     raise CountersignError(f"Gave up after two minutes of waiting until {what}. {remedy}")

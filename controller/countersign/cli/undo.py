@@ -1,5 +1,6 @@
-"""`kubectl countersign undo`: undoes a signed deletion. It brings back the namespace, the claims with their old volumes, then the workloads."""
+"""`kubectl countersign undo`: takes back what agents did, and brings back what people signed away."""
 
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -7,61 +8,75 @@ from typing import Final
 
 from countersign.cli.kept import (
     Record,
-    ask,
     deleted,
     has_released,
-    is_ending,
     mark,
     marked_volumes,
     newest,
     own_login,
-    present,
     records,
-    revoke,
     still_there,
-    until,
     volume_lines,
     volumes_in_words,
     volumes_of,
 )
-from countersign.cli.undo_claims import bring_claims, claims_at, needed_first, place_of, uses
-from countersign.cli.undo_objects import create, full_name
+from countersign.cli.kept_changes import Choice, Store, add_choice
+from countersign.cli.undo_claims import needed_first
+from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
+from countersign.history.entry import DELETE
+from countersign.history.kinds import CLAIMS
+from countersign.history.manifests import grants, is_privileged
+from countersign.history.plan import WRITING, Action, Change, Step
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import items, text
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time
-from countersign.resources.names import ANNOTATION_CREATED_BY, ANNOTATION_DISCARD, ANNOTATION_UNDO, ANNOTATION_UNDONE, PERSON
+from countersign.kube.times import parse_time, render_time
+from countersign.resources.names import (
+    ANNOTATION_DISCARD,
+    ANNOTATION_REVOKED,
+    ANNOTATION_UNDONE,
+)
 from countersign.reviewing.change_requests import in_one_unit
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster, KubectlError, at_once
+from countersign.workstation.kubectl import Cluster, at_once
 from countersign.workstation.program_name import program
 from countersign.workstation.terminal import Part, Terminal, bold, green, red, yellow
 
-_CLAIM: Final = "PersistentVolumeClaim"
 _EXAMPLES: Final = """\
-  {program} undo                  what can come back, and for how long
-  {program} undo payments         the namespace, with its data and workloads
-  {program} undo payments/data    one volume claim, or another object
+  {program} undo --by kiro --since 2h    take back what this agent deleted and changed
+  {program} undo change-3f9a1c0b77d2     one change, as `changes` lists it
+  {program} undo                         what people signed away, and for how long it can come back
+  {program} undo payments                the namespace, with its data and all that was in it
+  {program} undo payments/data           one volume claim, or another object
 
-Interrupted? Run the same line again: the command continues, and does not change existing objects."""
+Interrupted? Run the same line again: the command continues."""
 
 
 def undo_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("undo", "Undo a signed deletion: bring back the objects and their data, while the data is kept.", _EXAMPLES)
-    parser.add_argument(
-        "name", nargs="?", metavar="NAME", help="a namespace, NAMESPACE/NAME of an object in it, or a change request (without: list them)"
+    parser = command_parser(
+        "undo", "Take back what an agent did, or bring back what people signed away. It shows the steps, and asks.", _EXAMPLES
     )
-    parser.add_argument("-y", "--yes", action="store_true", help="bring it back without asking")
-    parser.add_argument(
-        "--into-existing", action="store_true", help="also put the data into a new namespace that somebody has created under the same name"
-    )
-    options = parser.parse_args(arguments)
+    parser.add_argument("name", nargs="*", metavar="NAME", help="a namespace, NAMESPACE/NAME of an object, a change request, or changes")
+    add_choice(parser)
+    for flags, does in (
+        (["-y", "--yes"], "do it without asking"),
+        (["--created"], "also delete what the agent made"),
+        (["--into-existing"], "also put the data into a new namespace that somebody has created under the same name"),
+        (["--replace"], "the same, and put aside the new objects that have the names of old ones"),
+        (["--privileged"], "also write, without asking, what gives power over the cluster or a node"),
+    ):
+        parser.add_argument(*flags, action="store_true", help=does)
+    options = parser.parse_intermixed_args(arguments)
     cluster, terminal, now = kubectl_of(options), Terminal(), SystemClock().now()
-    with own_login(cluster, f"undo {options.name or ''}".strip()):
-        if not options.name:
+    choice, wishes = (
+        Choice(options.by, options.since, options.namespace, options.name),
+        Wishes(*(getattr(options, each) for each in Wishes._fields)),
+    )
+    with own_login(cluster, shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])):
+        if not any(choice):
             show_kept(cluster, terminal, now)
             return 0
-        return undo(cluster, terminal, options.name, now, yes=options.yes, into_existing=options.into_existing)
+        return undo(cluster, terminal, choice, now, wishes)
 
 
 def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
@@ -83,110 +98,105 @@ def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
         if ANNOTATION_DISCARD not in each.annotations and (ANNOTATION_UNDONE not in each.annotations or has_released(each, volumes))
     ]
     if not rows:
-        terminal.say("Nothing that people signed away can come back.")
+        terminal.say(f"Nothing that people signed away can come back. For what agents did alone: {program()} changes")
         return
     terminal.table(("NAME", "KEPT", "DELETED", "BY", "SIGNED BY", "TIME LEFT"), rows)
     terminal.say(f"\nBring one back: {program()} undo NAME")
 
 
-def undo(cluster: Cluster, terminal: Terminal, name: str, now: datetime, *, yes: bool = False, into_existing: bool = False) -> int:
-    """1. This person may undo it.  2. They have read what comes back, and agree.  3. The deletion is over, and the namespace is there.
-    4. The claims have their old volumes.  5. What ran there is there.
+def undo(cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wishes: Wishes) -> int:
+    """1. Find the changes.  2. This person may undo them.  3. They have read the steps, and agree.  4. Carry them out.
 
     Exit status 1 if something could not come back. Raises CountersignError.
     """
-    record = newest(cluster, terminal, name)
-    if ANNOTATION_DISCARD in record.annotations:
+    kept, store = at_once(lambda: records(cluster), lambda: Store(cluster))  # 1
+    is_one = len(choice.names) == 1 and not (choice.by or choice.since)
+    record = newest(cluster, terminal, kept, f"{choice.namespace}/{choice.names[0]}".lstrip("/")) if is_one else None
+    if record and ANNOTATION_DISCARD in record.annotations:
         raise CountersignError(f"Somebody has discarded the kept data of {record.words}, which is being deleted now.")
-    objects = record.objects()
-    unchanged = ",".join(record.given_to) or text(record.target, "uid")
-    _, kept = at_once(lambda: mark(cluster, record, {ANNOTATION_UNDO: unchanged}, dry_run=True), lambda: records(cluster))  # 1
-    volumes = volumes_of(cluster, kept)
-    first = needed_first(kept, volumes, objects)
-    terminal.say(bold(f"Bring back {record.words}"))
-    terminal.facts([*_facts(record, objects, deleted(record, volumes, now)), ("First", [f"claim {place_of(each)}" for _, each in first])])
-    if not yes and ask(terminal, "Bring it back? [y/N] ", "--yes").lower() not in ("y", "yes"):  # 2
-        raise CountersignError("Nothing was changed.")
-    claims = [each for each in objects if text(each, "kind") == _CLAIM]
-    _wait_for_the_end(cluster, terminal, record, claims)  # 3
-    namespace_uids = [_namespace(cluster, terminal, record, place, now, into_existing=into_existing) for place in record.namespaces]
-    revoke(cluster, terminal, [each for each in kept if text(each.target, "uid") in namespace_uids], now)
-    lacking = bring_claims(cluster, terminal, record, claims, namespace_uids)  # 4
-    for other, claim in first:
-        lacking |= bring_claims(cluster, terminal, other, [claim], namespace_uids)
-    rest = []
-    for each in objects:
-        if needed := sorted(claim for claim in lacking if uses(each, claim)):
-            terminal.say(red(f"Not started: {full_name(each)}."), f" It would run without the data of claim {', '.join(needed)}.")
-        elif text(each, "kind") not in (_CLAIM, "Namespace"):
-            rest.append(each)
-    whole = create(cluster, terminal, rest) and not lacking  # 5
-    terminal.say(
-        green(f"{record.words[:1].upper()}{record.words[1:]} is back.")
-        if whole
-        else yellow("Not all of it is back. Mend the causes, then run the same line again.")
-    )
-    if items(record.told, "notCopied"):
+    called = {each.name: each.called for each in kept}
+    chosen = [] if record else _chosen(store, choice._replace(names=[called.get(name, name) for name in choice.names]))
+    gone = {each.entry.uid for each in chosen if each.entry.operation == DELETE}
+    signed = [record] if record else [each for each in kept if each.signed and not each.signed.unused and text(each.target, "uid") in gone]
+    for each in signed:
+        mark(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)  # 2
+        wait_for_the_end(cluster, terminal, each)
+    changes = [*chosen, *(change for each in signed for change in each.changes(store))]
+    run, volumes = Run(cluster, terminal, kept, wishes, now), volumes_of(cluster, kept)
+    steps = run.plan(changes)
+    steps += run.plan(needed_first(kept, volumes, steps))
+    if wishes.replace and not store.is_on:
+        raise CountersignError("--replace needs the history, which keeps what it replaces. This cluster has none.")
+    if record:  # 3
+        terminal.say(bold(f"Bring back {record.words}"))
+        terminal.facts(_facts(record, steps, deleted(record, volumes, now)))
+    _show(terminal, [each for each in steps if not record or each.action is not Action.BRING_BACK or _note(each)])
+    if not record and not any(each.action in WRITING for each in steps):
+        terminal.say("There is nothing that this command can take back.")
+        return int(any(each.action is Action.CANNOT for each in steps))
+    _ask(terminal, "Bring it back?" if record else "Take it back?", steps, wishes)
+    if not run.carry_out(steps, signed):  # 4
+        terminal.say(yellow("Not all of it is back. Mend the causes, then run the same line again."))
+        return 1
+    terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is back." if record else "It is taken back."))
+    if record and _not_copied(record):
         terminal.say("Now create the objects again that were not kept (see above). Pods wait for their Secrets.")
-    return 0 if whole else 1
+    return 0
 
 
-def _facts(record: Record, objects: Sequence[JsonObject], when: str) -> Iterator[tuple[str, Sequence[Part]]]:
+def _chosen(store: Store, choice: Choice) -> list[Change]:
+    """The name of an object alone means its latest change."""
+    entries = sorted((each for each in store.chosen(choice) if each.by or choice.names), key=lambda each: each.at)
+    if choice.names and not (choice.by or choice.since):
+        entries = list({(name, each.place.kind): each for each in entries for name in choice.names if choice.calls(name, each)}.values())
+    elif not (choice.by or choice.names):  # what `undo` itself did, and people, only if they are named
+        entries = [each for each in entries if each.agents]
+    return store.opened(entries)
+
+
+def _not_copied(record: Record) -> Sequence[str]:
+    return () if record.signed else items(record.told, "notCopied")
+
+
+def _facts(record: Record, steps: Sequence[Step], when: str) -> Iterator[tuple[str, Sequence[Part]]]:
     volumes = items(record.told, "volumes")
-    counted = Counter(text(each, "kind") for each in objects if text(each, "kind") not in (_CLAIM, "Namespace"))
+    coming = (each for each in steps if each.action is Action.BRING_BACK and each.place.kind not in ("namespaces", CLAIMS))
+    counted = ", ".join(f"{kind}: {count}" for kind, count in sorted(Counter(text(each.wanted, "kind") for each in coming).items()))
+    own = {text(each, "claim") for each in volumes}
+    others = [f"claim {each.place.called}" for each in steps if each.place.kind == CLAIMS and each.place.called not in own]
     yield "Deleted", [f"{when} by {text(record.told, 'requester')}"]
-    yield "Signed by", [", ".join(items(record.told, "signers"))]
-    yield (
-        "Comes back",
-        [
-            volumes_in_words(volumes),
-            *volume_lines(volumes),
-            *([", ".join(f"{kind}: {count}" for kind, count in counted.items())] if counted else []),
-        ],
-    )
-    yield "Not kept", [red(each) for each in items(record.told, "notCopied")]
+    yield "Signed by", [", ".join(items(record.told, "signers")) or "nobody: it was own work"]
+    yield "Comes back", [volumes_in_words(volumes), *volume_lines(volumes), *others, *([counted] if counted else [])]
+    yield "Not kept", [red(each) for each in _not_copied(record)]
     yield "Kept until", [text(record.told, "until")]
 
 
-def _wait_for_the_end(cluster: Cluster, terminal: Terminal, record: Record, claims: Sequence[JsonObject]) -> None:
-    """Wait until the deletion is complete, also that of the claims. It takes as long as a pod uses a claim."""
-    where, places = ([text(record.target, "name")], text(record.target, "namespace")), list(map(place_of, claims))
-
-    def is_over() -> bool:
-        target, namespaces = present(cluster, record.resource, *where), present(cluster, "namespaces", record.namespaces)
-        uid, left = text(record.target, "uid"), claims_at(cluster, places)
-        is_gone = uid not in {text(each, "metadata", "uid") for each in target}
-        owners = {text(owner, "uid") for claim in left for owner in items(claim, "metadata", "ownerReferences")}
-        # Shortly after its owner is gone, the garbage collector deletes a claim.
-        return not any(map(is_ending, [*target, *namespaces, *left])) and not (is_gone and uid in owners)
-
-    until(
-        terminal,
-        is_over,
-        f"the deletion of {record.words} is complete",
-        "To find out what delays it, use kubectl describe. Then run the same line again.",
-    )
+def _note(step: Step) -> str:
+    return "; ".join(filter(None, (step.note, grants(step.wanted) if step.action in WRITING else "")))
 
 
-def _namespace(cluster: Cluster, terminal: Terminal, record: Record, name: str, now: datetime, *, into_existing: bool) -> str:
-    """The UID of the namespace, which is created if it is missing.
+def _show(terminal: Terminal, steps: Sequence[Step]) -> None:
+    rows = [
+        (each.action.value if each.action in WRITING else yellow(each.action.value), each.place.words, _note(each))
+        for each in steps
+        if each.action is not Action.NOTHING
+    ]
+    if rows:
+        terminal.table(("STEP", "OBJECT", "NOTE"), rows)
 
-    Raises CountersignError if somebody else has created it again, and the person does not want to put the data there.
-    """
-    for there in present(cluster, "namespaces", [name]):
-        uid, created = text(there, "metadata", "uid"), text(there, "metadata", "creationTimestamp")
-        is_new = uid != text(record.target, "uid") and (record.is_namespace or created > text(record.told, "approved"))
-        if is_new and uid not in record.given_to and not into_existing:
-            maker = text(there, "metadata", "annotations", ANNOTATION_CREATED_BY).removeprefix(PERSON) or "Somebody"
-            terminal.say(yellow(f"{maker} has created a new namespace {name}, {in_one_unit(now - parse_time(created))} ago."))
-            if ask(terminal, "People who use it get this data. Put it there? [y/N] ", "--into-existing").lower() not in ("y", "yes"):
-                raise CountersignError("Nothing was changed.")
-        return uid
-    bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-    manifest = next((each for each in record.objects() if text(each, "kind") == "Namespace"), bare)
-    try:
-        return text(cluster.write("create", manifest), "metadata", "uid")
-    except KubectlError as error:
-        if error.conflict:
-            raise CountersignError(f"Somebody has just made the namespace {name}. Run the same line again to see who.") from None
-        raise
+
+def _ask(terminal: Terminal, question: str, steps: Sequence[Step], wishes: Wishes) -> None:
+    """Raises CountersignError unless the person agrees."""
+    if not wishes.yes:
+        agree(terminal, question, "--yes")
+    powerful = [
+        each.place.words
+        for each in steps
+        if each.action in WRITING and each.changes[-1].entry.username and is_privileged(each.place, each.wanted)
+    ]
+    # The webhook cannot always tell the API server from an agent that makes up a change (docs/undo.md, Limits).
+    if powerful and not wishes.privileged:
+        terminal.say(
+            yellow(f"These give power over the cluster or a node: {', '.join(powerful)}."), f" To read one: {program()} changes NAME"
+        )
+        agree(terminal, "Do you know them as yours?", "--privileged")

@@ -1,89 +1,129 @@
 """Gives claims their old volumes back, and finds the workloads that must wait for that."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from functools import partial
-from typing import Final
+import json
+from collections.abc import Mapping, Sequence
 
 from countersign.cli.kept import (
     Record,
+    has_released,
     mark,
     present,
     until,
 )
-from countersign.cli.undo_objects import create
+from countersign.cli.kept_changes import look
+from countersign.cli.undo_objects import Restorer
+from countersign.history.entry import Place
+from countersign.history.kinds import CLAIMS, is_custom
+from countersign.history.plan import Action, Change, Step, uid_of
 from countersign.kube.document import JsonObject, items, mapping, text
-from countersign.resources.names import ANNOTATION_UNDO, ANNOTATION_UNDONE
+from countersign.kube.errors import CountersignError
+from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_UNDO, ANNOTATION_UNDONE, ANNOTATION_UNUSED, LABEL_KEPT, OWN_WORK
 from countersign.reviewing.change_requests import name_of
-from countersign.workstation.kubectl import Cluster, at_once
-from countersign.workstation.terminal import Terminal, red
+from countersign.workstation.kubectl import Cluster
+from countersign.workstation.terminal import Terminal
 
-CLAIM: Final = "PersistentVolumeClaim"
+
+def volume_of(claim: JsonObject) -> str:
+    return text(claim, "spec", "volumeName")
+
+
+def keeper_of(kept: Sequence[Record], claim: Step) -> Record | None:
+    """The newest record that keeps the claim's old volume."""
+    keeping = (each for each in kept if {ANNOTATION_UNUSED, ANNOTATION_DISCARD}.isdisjoint(each.annotations))
+    return next(
+        (each for each in keeping if any(text(held, "name") == volume_of(claim.wanted) for held in items(each.told, "volumes"))), None
+    )
 
 
 def bring_claims(
-    cluster: Cluster, terminal: Terminal, record: Record, claims: Sequence[JsonObject], namespace_uids: Sequence[str]
-) -> set[str]:
-    """Create the claims. Returns those that do not have their old volume. This waits until the operator has freed the volumes, since earlier claims would take longer."""
-    before = {text(each, "uid") for each in items(record.told, "volumes")}
-    stayed = {place_of(each) for each in claims_at(cluster, map(place_of, claims)) if text(each, "metadata", "uid") in before}
-    claims = [each for each in claims if place_of(each) not in stayed]  # such as claims whose owner was deleted with --cascade=orphan
-    old = {place_of(each): text(each, "spec", "volumeName") for each in claims}
-    found, disks = at_once(
-        partial(claims_at, cluster, old), partial(present, cluster, "persistentvolumes", list(filter(None, old.values())))
-    )
-    there = {place_of(each): text(each, "spec", "volumeName") for each in found}
-    known = set(map(name_of, disks))
-    wanted = {place: volume for place, volume in old.items() if volume in known and there.get(place, "") in ("", volume)}
-    lost = {place: volume for place, volume in old.items() if volume and place not in wanted}
-    for place, volume in lost.items():
-        _complain_of(terminal, record, place, volume if volume in known else "", there.get(place, ""))
-    remedy = f"Check that the operator runs: kubectl -n {record.own_namespace} get pods. Then run the same line again: it continues."
-    away = [volume for place, volume in wanted.items() if not there.get(place)]
-    waiting = {text(each, "metadata", "uid") for each in found}
+    cluster: Cluster, terminal: Terminal, restorer: Restorer, kept: Sequence[Record], claims: Sequence[Step], namespaces: Mapping[str, str]
+) -> None:
+    """Create the claims, and wait until each has its old volume. `namespaces`: their UIDs, by name. Raises CountersignError.
+
+    The operator frees the volumes first, since earlier claims would take longer.
+    """
+    restorer.run(each for each in claims if each.action is Action.FINISH or not (volume_of(each.wanted) or each.live))
+    claims = [each for each in claims if volume_of(each.wanted) not in ("", volume_of(each.live))]
+    known = set(map(name_of, present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))))
+    keepers: dict[str, Record] = {}
+    for claim in claims:
+        old, record = volume_of(claim.wanted), keeper_of(kept, claim)
+        if old not in known:
+            restorer.fail(claim.place, "Its volume is gone, and its data with it.")
+        elif record is None:
+            restorer.fail(claim.place, f"Its volume {old} is there, but Countersign does not keep it. Bind a claim to it by hand.")
+        elif volume_of(claim.live):
+            restorer.fail(
+                claim.place,
+                f"It exists, with another volume. Its old one, {old}, is kept until {text(record.told, 'until')}. --replace exchanges them.",
+            )
+        else:
+            keepers[record.name] = record
+    if not (claims := [each for each in claims if each.place not in restorer.failed]):
+        return
+    remedy = f"Check that the operator runs: kubectl -n {kept[0].own_namespace} get pods. Then run the same line again: it continues."
+    free = {"", *(uid_of(each.live) for each in claims)}
 
     def taken() -> list[JsonObject]:
         """The volumes that still belong to a deleted claim."""
-        return [each for each in present(cluster, "persistentvolumes", away) if text(each, "spec", "claimRef", "uid") not in {"", *waiting}]
+        found = present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))
+        return [each for each in found if text(each, "spec", "claimRef", "uid") not in free]
+
+    def are_bound() -> bool:
+        found = look(cluster, {each.place for each in claims} - restorer.failed)
+        return all(text(each, "status", "phase") == "Bound" for each in found.values())
 
     # Otherwise the operator would take the volume of a claim that was just deleted for one that is back.
     until(
         terminal, lambda: all(text(each, "status", "phase") != "Bound" for each in taken()), "Kubernetes has released the volumes", remedy
     )
-    if away or (not lost and set(namespace_uids) != set(record.given_to)):
-        mark(cluster, record, {ANNOTATION_UNDO: ",".join(namespace_uids), ANNOTATION_UNDONE: None})
+    for record in keepers.values():
+        give(cluster, record, namespaces)
     until(terminal, lambda: not taken(), "the operator has freed the volumes", remedy)
-    create(cluster, terminal, [each for each in claims if place_of(each) not in {*there, *lost}])
-
-    def is_bound() -> bool:
-        return all(text(each, "status", "phase") == "Bound" for each in claims_at(cluster, wanted))
-
-    until(terminal, is_bound, "all claims have their old volumes", remedy)
-    return {*lost} | (old.keys() - map(place_of, claims_at(cluster, old)))
-
-
-def place_of(claim: JsonObject) -> str:
-    return f"{text(claim, 'metadata', 'namespace')}/{name_of(claim)}"
+    restorer.run(each for each in claims if not each.live)
+    until(terminal, are_bound, "all claims have their old volumes", remedy)
+    waited = [each for each in claims if each.live]  # it was there without a volume, and a storage driver may have been quicker
+    found = look(cluster, (each.place for each in waited))
+    for claim in waited:
+        if volume_of(found[claim.place] or {}) != volume_of(claim.wanted):
+            restorer.fail(claim.place, "It has got another volume. --replace exchanges them.")
 
 
-def claims_at(cluster: Cluster, places: Iterable[str]) -> list[JsonObject]:
-    """Those of the claims that exist."""
-    names: dict[str, list[str]] = {}
-    for namespace, _, name in (place.partition("/") for place in places):
-        names.setdefault(namespace, []).append(name)
-    return [claim for namespace, each in names.items() for claim in present(cluster, "persistentvolumeclaims", each, namespace)]
+def give(cluster: Cluster, record: Record, namespaces: Mapping[str, str]) -> None:
+    """Tell the operator which namespaces get the data."""
+    uids = [namespaces[name] for name in record.namespaces if name in namespaces] or [text(record.target, "uid")]
+    mark(cluster, record, {ANNOTATION_UNDO: ",".join(uids), ANNOTATION_UNDONE: None})
 
 
-def _complain_of(terminal: Terminal, record: Record, claim: str, volume: str, present_volume: str) -> None:
-    """`volume`: "" if it is gone."""
-    if volume:
-        terminal.say(
-            red(f"The claim {claim} exists, with another volume."),
-            f" Its old one, {volume}, is kept until {text(record.told, 'until')}. To get it, first keep the present data: "
-            f"""kubectl patch pv {present_volume} --patch '{{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}'\n"""
-            "Then stop what uses the claim, delete the claim, and run the same line again.",
-        )
-    else:
-        terminal.say(red(f"The volume of claim {claim} is gone, and its data with it."), " Somebody has deleted it.")
+def put_claims_aside(cluster: Cluster, terminal: Terminal, restorer: Restorer, kept: Sequence[Record], steps: Sequence[Step]) -> None:
+    """Delete the new claims that have the names of old ones, and the workloads on them. Their volumes stay. Raises CountersignError."""
+    claims = [each for each in steps if each.place.kind == CLAIMS and each.action is Action.REPLACE and keeper_of(kept, each)]
+    known = set(map(name_of, present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))))
+    claims = [each for each in claims if volume_of(each.wanted) in known]
+    users = [
+        each
+        for each in steps
+        if each.wanted and each.place.group == "apps" and any(uses(each.live, claim.place.called) for claim in claims)
+    ]
+    for user in users:
+        if (
+            uid_of(user.live) == uid_of(user.wanted)
+            or text(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete"
+        ):
+            raise CountersignError(
+                f"{user.place.words} uses a claim that is to be replaced, and is not safe to delete. Delete it yourself, without its claims. Then run the same line again."
+            )
+    for claim in claims:
+        if volume := volume_of(claim.live):
+            # Without our mark, it stays for good, also if it was kept as somebody's own work.
+            patch = {
+                "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {LABEL_KEPT: None}},
+                "spec": {"persistentVolumeReclaimPolicy": "Retain"},
+            }
+            cluster.text("patch", "persistentvolume", volume, "--type=merge", f"--patch={json.dumps(patch)}")
+            terminal.say(f"The newer data of claim {claim.place.called} stays in the volume {volume}, on Retain.")
+    for each in (*users, *claims):
+        restorer.remove(each)
 
 
 def uses(document: JsonObject, claim: str) -> bool:
@@ -96,22 +136,32 @@ def uses(document: JsonObject, claim: str) -> bool:
     stem, _, number = name.rpartition("-")
     made = number.isdecimal() and any(stem == f"{name_of(each)}-{name_of(document)}" for each in items(spec, "volumeClaimTemplates"))
     # Databases' operators put the name of their object into the names of its claims.
-    group = text(document, "apiVersion").rpartition("/")[0]
-    is_custom = "." in group and not group.endswith(".k8s.io")
-    return name in mounted or made or (is_custom and f"-{name_of(document)}-" in f"-{name}-")
+    return (
+        name in mounted or made or (is_custom(text(document, "apiVersion").rpartition("/")[0]) and f"-{name_of(document)}-" in f"-{name}-")
+    )
 
 
-def needed_first(
-    kept: Sequence[Record], volumes: Mapping[str, JsonObject], documents: Sequence[JsonObject]
-) -> list[tuple[Record, JsonObject]]:
-    """The deleted claims that these objects use, and that are not among them: each from the newest record that keeps its volume."""
-    found: dict[str, tuple[Record, JsonObject]] = {}
-    own = {place_of(each) for each in documents if text(each, "kind") == CLAIM}
-    for record in reversed(kept):
-        for held in items(record.told, "volumes"):
-            place, phase = text(held, "claim"), text(volumes.get(text(held, "name")), "status", "phase")
-            if phase not in ("", "Bound") and place not in own and any(uses(each, place) for each in documents):
-                found.update(
-                    (place, (record, each)) for each in record.objects() if text(each, "kind") == CLAIM and place_of(each) == place
-                )
+def needed_first(kept: Sequence[Record], volumes: Mapping[str, JsonObject], steps: Sequence[Step]) -> list[Change]:
+    """The deleted claims that the steps need, and that are not among them: each from the newest record that keeps its volume."""
+    found: dict[Place, Change] = {}
+    own, coming = {each.place for each in steps}, [each for each in steps if each.action is Action.BRING_BACK]
+    for record in (each for each in reversed(kept) if has_released(each, volumes)):
+        for claim in record.copies():
+            place, phase = claim.entry.place, text(volumes.get(volume_of(claim.body["object"])), "status", "phase")
+            if (
+                phase not in ("", "Bound")
+                and place not in own
+                and any(uses(each.wanted, place.called) or _held(each, record) for each in coming)
+            ):
+                found[place] = claim
     return list(found.values())
+
+
+def _held(namespace: Step, record: Record) -> bool:
+    """Whether a claim of own work was in this namespace."""
+    is_there = namespace.place.kind == "namespaces" and record.namespaces == [namespace.place.name]
+    return (
+        is_there
+        and record.name.startswith(OWN_WORK)
+        and text(record.told, "approved") >= text(namespace.wanted, "metadata", "creationTimestamp")
+    )

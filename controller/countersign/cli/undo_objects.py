@@ -1,93 +1,224 @@
-"""Creates deleted objects again."""
+"""Carries out the steps of an undo, with the caller's own rights."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from copy import deepcopy
 from functools import partial
+from itertools import groupby
 from typing import Final
 
-from countersign.cli.kept import (
-    present,
-)
-from countersign.kube.document import JsonObject, items, mapping, text
-from countersign.reviewing.change_requests import name_of
+from countersign.cli.kept_changes import get
+from countersign.history.entry import LABEL_ASIDE, Place
+from countersign.history.fields import is_our_mark
+from countersign.history.kinds import DEFINITIONS, RBAC, is_custom
+from countersign.history.manifests import manifest
+from countersign.history.plan import MANAGER, Action, Step, step_for, uid_of
+from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
-from countersign.workstation.terminal import Terminal, red
+from countersign.workstation.terminal import Terminal, red, yellow
 
 _TAKEN: Final = "is already allocated"  # the API server's words for the address or port of another Service
+_AS_US: Final = f"?fieldManager={MANAGER}"
+_ATTEMPTS: Final = 5
+_PAUSED: Final = "strimzi.io/pause-reconciliation"  # until the status is back: Strimzi would give the cluster a new ID
+_RUNNING: Final = ("apps", "batch")
+_MADE_ANEW: Final = ("secrets", "configmaps", "services", f"rolebindings.{RBAC}", "deployments.apps", "daemonsets.apps", "jobs.batch")
+"""If a field of these is immutable, `--replace` deletes the object first."""
 
 
-def create(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject]) -> bool:
-    """Create the missing objects. Returns whether all of them exist now. If some fail, each is tried again alone, to get its error."""
-    created = {
-        (namespace, name)
-        for namespace in {text(each, "metadata", "namespace") for each in documents}
-        for name in cluster.create([each for each in documents if text(each, "metadata", "namespace") == namespace])
-    }
-    rest = [each for each in documents if _key(each) not in created]
-    there = _existing(cluster, rest)
-    existed, rest = [full_name(each) for each in rest if _key(each) in there], [each for each in rest if _key(each) not in there]
-    answers = at_once(*(partial(_create_one, cluster, each) for each in rest)) if rest else []
-    answers = [
-        _create_elsewhere(cluster, terminal, each) if answer and _TAKEN in answer.answer else answer
-        for each, answer in zip(rest, answers, strict=True)
-    ]
-    existed += [full_name(each) for each, answer in zip(rest, answers, strict=True) if answer and answer.conflict]
-    failed = [(full_name(each), answer) for each, answer in zip(rest, answers, strict=True) if answer and not answer.conflict]
-    if existed:
-        terminal.say(f"Not changed, since they already exist: {', '.join(existed)}")
-    for name, answer in failed:
-        terminal.say(red(f"Not created: {name}."), f" {answer.answer.splitlines()[-1] if answer.not_permitted else answer}")
-    return not failed
+def _wave(step: Step) -> int:
+    """Each object comes after what it needs. Secrets come before their owners, which would make new passwords."""
+    place = step.place
+    if step.action is Action.DELETE or place.kind == DEFINITIONS:
+        return 0
+    if place.kind == "resourcequotas" and step.action is Action.BRING_BACK:
+        return 5  # a new quota refuses everything until it has counted
+    if place.group in _RUNNING or place.kind == "replicationcontrollers":
+        return 4
+    return (
+        3 if is_custom(place.group) else 2 if place.resource.endswith("rolebindings") or text(step.wanted, "type").endswith("-token") else 1
+    )
 
 
-def _existing(cluster: Cluster, documents: Iterable[JsonObject]) -> Collection[tuple[str, str]]:
-    """The keys of those that exist. Reads each kind once."""
-    names: dict[tuple[str, str], list[str]] = {}
-    for namespace, name in map(_key, documents):
-        kind, _, own = name.partition("/")
-        names.setdefault((namespace, kind), []).append(own)
+class Restorer:
+    """`failed`: the objects that are not as they should be. `replace`: whether it may delete an object that it cannot change."""
 
-    def look(kind: str, own: Sequence[str], namespace: str) -> Sequence[JsonObject]:
+    def __init__(self, cluster: Cluster, terminal: Terminal, steps: Sequence[Step], *, replace: bool) -> None:
+        self._cluster = cluster
+        self._terminal = terminal
+        self._replace = replace
+        self._uids = {uid_of(each.wanted): uid_of(each.live) for each in steps}  # the new UID for each old one
+        self._written: list[tuple[Step, JsonObject]] = []
+        self.failed: set[Place] = set()
+
+    def run(self, steps: Iterable[Step]) -> None:
+        for _, wave in groupby(sorted(steps, key=_wave), _wave):
+            at_once(*(partial(self._attempt, each) for each in wave))
+
+    def finish(self) -> None:
+        """Put the objects under their owners, and their fields under their managers."""
+        if self._written:
+            at_once(*(partial(self._hand_back, *each) for each in self._written))
+
+    def fail(self, place: Place, why: str) -> None:
+        self.failed.add(place)
+        self._terminal.say(red(f"Not back: {place.words}."), f" {why}")
+
+    def remove(self, step: Step) -> None:
+        """Delete the live object, and have the history keep it. Raises KubectlError."""
+        self._update(step.place, step.live, _put_aside)
+        self._delete(step)
+
+    def _delete(self, step: Step) -> None:
+        options = {
+            "kind": "DeleteOptions",
+            "apiVersion": "v1",
+            "propagationPolicy": "Background",
+            "preconditions": {"uid": uid_of(step.live)},
+        }
+        self._cluster.raw("delete", step.place.path, options)
+
+    def _attempt(self, step: Step) -> None:
         try:
-            return present(cluster, kind, own, namespace)
+            if step.action is Action.DELETE:
+                self._delete(step)
+                return
+            written = self._write(step)
+            self._uids[uid_of(step.wanted)] = uid_of(written)
+            self._written.append((step, written if step.action is Action.CHANGE_BACK else self._with_status(step, written)))
         except KubectlError as error:
-            if error.forbidden:
-                return ()  # this person may still create them
+            if "(AlreadyExists)" in error.answer and items(step.wanted, "metadata", "ownerReferences"):
+                self._terminal.say(f"{step.place.words}: its owner has made it again.")
+            else:
+                self.fail(step.place, error.answer.splitlines()[-1] if error.not_permitted else str(error))
+
+    def _write(self, step: Step) -> JsonObject:
+        if step.action is Action.CHANGE_BACK:
+            return self._update(step.place, step.live, lambda live: step_for(step.changes, live).wanted or live)
+        if step.action is Action.REPLACE:
+            try:
+                return self._update(step.place, step.live, partial(_replaced, step, aside=self._replace))
+            except KubectlError as error:
+                if " is invalid" not in error.answer or step.place.kind not in _MADE_ANEW:
+                    raise
+                if not self._replace:
+                    raise KubectlError("The new object of this name cannot be changed that far. --replace deletes it first.") from None
+                self.remove(step)
+        return step.live if step.action is Action.FINISH else self._create(step)
+
+    def _create(self, step: Step) -> JsonObject:
+        made = manifest(step.place, step.wanted)
+        if owners := self._owners(step):
+            made["metadata"]["ownerReferences"] = owners
+        if step.place.group == "kafka.strimzi.io":
+            made["metadata"].setdefault("annotations", {})[_PAUSED] = "true"
+        try:
+            return self._post(step.place, made)
+        except KubectlError as error:
+            if _TAKEN in error.answer:
+                return self._create_elsewhere(step.place, made)
+            if error.conflict and (step.place.kind, step.place.name) == ("serviceaccounts", "default"):
+                return self._update(step.place, get(self._cluster, step.place.path), partial(_replaced, step, aside=False))
             raise
 
-    found = at_once(*(partial(look, kind, own, namespace) for (namespace, kind), own in names.items())) if names else []
-    return {(namespace, f"{kind}/{name_of(each)}") for (namespace, kind), some in zip(names, found, strict=True) for each in some}
+    def _post(self, place: Place, document: JsonObject) -> JsonObject:
+        answer: JsonObject = self._cluster.raw("create", place.collection + _AS_US, document)
+        return answer
+
+    def _create_elsewhere(self, place: Place, service: JsonObject) -> JsonObject:
+        """Create a Service although other Services have its cluster IP or its node ports. It keeps what is still free."""
+        address: Json = {"clusterIP": None, "clusterIPs": None}
+        ports = {"ports": [{**port, "nodePort": None} for port in items(service, "spec", "ports")], "healthCheckNodePort": None}
+        for what, changed in (
+            ("a new cluster IP", address),
+            ("new node ports", ports),
+            ("a new cluster IP and new node ports", address | ports),
+        ):
+            try:
+                made = self._post(place, {**service, "spec": {**service["spec"], **changed}})
+            except KubectlError as error:
+                if _TAKEN not in error.answer:
+                    raise
+            else:
+                self._terminal.say(f"service/{place.name} has {what}, since another Service has the old.")
+                return made
+        raise KubectlError("Other Services have its addresses.")
+
+    def _with_status(self, step: Step, written: JsonObject) -> JsonObject:
+        status = mapping(step.wanted, "status")
+        if not is_custom(step.place.group) or not status or status == mapping(written, "status"):
+            return written
+        return self._update(step.place, written, lambda live: {**live, "status": status}, "/status")
+
+    def _owners(self, step: Step) -> list[JsonObject]:
+        """Those that exist. Under an owner that is gone, the garbage collector would delete the object again."""
+        return [
+            {**each, "uid": uid} for each in items(step.wanted, "metadata", "ownerReferences") if (uid := self._owner(step.place, each))
+        ]
+
+    def _owner(self, place: Place, reference: JsonObject) -> str:
+        if (old := text(reference, "uid")) not in self._uids:
+            kind = f"{text(reference, 'kind')}.{text(reference, 'apiVersion').rpartition('/')[0]}".rstrip(".")
+            try:
+                found = self._cluster.text(
+                    "get", f"--namespace={place.namespace}", "-o=jsonpath={.metadata.uid}", "--", kind, text(reference, "name")
+                )
+            except KubectlError:
+                found = ""
+            self._uids[old] = old if found == old else ""
+        return self._uids[old]
+
+    def _hand_back(self, step: Step, written: JsonObject) -> None:
+        """Otherwise the next server-side apply, such as Helm's, would meet a conflict with our field manager."""
+
+        def managed(live: Json) -> Json:
+            known = [*items(live, "metadata", "managedFields")]
+            if step.action is not Action.CHANGE_BACK:
+                known += [each for each in items(step.wanted, "metadata", "managedFields") if text(each, "subresource") != "status"]
+            managers = {tuple(text(each, key) for key in ("manager", "operation", "subresource")): each for each in known}
+            live["metadata"]["managedFields"] = [each for key, each in managers.items() if key[0] != MANAGER] or [{}]
+            live["metadata"].get("labels", {}).pop(LABEL_ASIDE, None)
+            if _PAUSED not in strings(step.wanted, "metadata", "annotations"):
+                live["metadata"].get("annotations", {}).pop(_PAUSED, None)
+            return live
+
+        def owned(live: Json) -> Json:
+            live["metadata"].setdefault("ownerReferences", self._owners(step))
+            return live
+
+        try:
+            if step.action is not Action.CHANGE_BACK and self._owners(step) and not items(written, "metadata", "ownerReferences"):
+                written = self._update(step.place, written, owned)
+            self._update(step.place, written, managed)
+        except KubectlError as error:
+            self.failed.add(step.place)
+            self._terminal.say(yellow(f"Back, but not under its old owner or field managers: {step.place.words}."), f" {error}")
+
+    def _update(self, place: Place, live: JsonObject, change: Callable[[Json], JsonObject], subresource: str = "") -> JsonObject:
+        """Controllers write at the same time: after a conflict, change their version."""
+        for _ in range(_ATTEMPTS):
+            try:
+                answer: JsonObject = self._cluster.raw("replace", place.path + subresource + _AS_US, change(deepcopy(dict(live))))
+            except KubectlError as error:
+                if not error.conflict:
+                    raise
+                live = self._cluster.raw("get", place.path)
+            else:
+                return answer
+        raise KubectlError("Somebody changes it without pause.")
 
 
-def _create_one(cluster: Cluster, document: JsonObject) -> KubectlError | None:
-    try:
-        cluster.write("create", document)
-    except KubectlError as error:
-        return error
-    return None
+def _put_aside(live: Json) -> Json:
+    live["metadata"].setdefault("labels", {})[LABEL_ASIDE] = "true"
+    return live
 
 
-def _create_elsewhere(cluster: Cluster, terminal: Terminal, service: JsonObject) -> KubectlError | None:
-    """Create a Service although other Services have its cluster IP or its node ports. It keeps what is still free."""
-    spec, error = mapping(service, "spec"), None
-    ports = [{key: value for key, value in port.items() if key != "nodePort"} for port in items(spec, "ports")]
-    for what, changed in (
-        ("a new cluster IP", {"clusterIP": None, "clusterIPs": None}),
-        ("new node ports", {"ports": ports, "healthCheckNodePort": None}),
-        ("a new cluster IP and new node ports", {"clusterIP": None, "clusterIPs": None, "ports": ports, "healthCheckNodePort": None}),
-    ):
-        error = _create_one(cluster, {**service, "spec": {**spec, **changed}})
-        if error is None:
-            terminal.say(f"{full_name(service)} has {what}, since another Service has the old.")
-        if error is None or _TAKEN not in error.answer:
-            break
-    return error
-
-
-def _key(document: JsonObject) -> tuple[str, str]:
-    return text(document, "metadata", "namespace"), full_name(document)
-
-
-def full_name(document: JsonObject) -> str:
-    """As `kubectl create -o name` prints it."""
-    group = text(document, "apiVersion").rpartition("/")[0]
-    return f"{text(document, 'kind').lower()}{group and f'.{group}'}/{name_of(document)}"
+def _replaced(step: Step, live: Json, *, aside: bool) -> Json:
+    """The old contents in the live object."""
+    made = manifest(step.place, step.wanted)
+    for member in ("labels", "annotations"):
+        ours = {key: value for key, value in strings(live, "metadata", member).items() if is_our_mark(key)}
+        live["metadata"][member] = strings(made, "metadata", member) | ours
+    made["metadata"] = live["metadata"]
+    if step.place.kind == "services":  # nobody can change its address
+        made["spec"] |= {member: live["spec"].get(member) for member in ("clusterIP", "clusterIPs")}
+    return _put_aside(made) if aside else made

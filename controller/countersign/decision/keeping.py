@@ -8,7 +8,7 @@ from countersign.decision.coverage import protects_from
 from countersign.decision.needless import asker
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.data_owners import DEPLOYERS
-from countersign.resources.guarded_kinds import NAMESPACES
+from countersign.resources.guarded_kinds import KINDS, NAMESPACES, RUNNING
 from countersign.resources.types import ChangeRequest, GroupResource, Mode, Protect, ProtectedEnvironment
 
 UNKEPT: Final = DEPLOYERS | frozenset(
@@ -49,3 +49,8 @@ def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timede
         if each.own_work and each.mode is Mode.ENFORCE and each.protect is Protect.EVERYTHING
     ]
     return max((free for free, _ in times), default=timedelta()), max((kept for _, kept in times), default=timedelta())
+
+
+def takes_others_along(kind: GroupResource) -> bool:
+    """Whether the history must follow what controllers delete after an object. What workloads own is made again, except claims, which records have."""
+    return kind not in RUNNING and (kind not in KINDS or KINDS[kind].losses is None)

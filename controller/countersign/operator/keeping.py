@@ -1,51 +1,76 @@
 """Keeps the data of signed deletions, so that people can undo them (docs/rules.md, What is kept).
 
-Before a deletion counts as approved, the operator sets its volumes to Retain, and writes a record with copies of what ran there. Only then does the
+Before a deletion counts as approved, the operator sets its volumes to Retain, writes a record, and has the history follow the deletion. Only then does the
 webhook allow the deletion.
 """
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.alerts.messages import Statuses
+from countersign.cluster_state.owners import is_scratch
 from countersign.cluster_state.views import LiveLook
-from countersign.decision.keeping import kept_for
+from countersign.decision.keeping import kept_for, takes_others_along
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import Json
+from countersign.kube.document import Json, text
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time
-from countersign.operator.copies import Copier
-from countersign.operator.kept_afterwards import Afterwards
+from countersign.operator.kept_afterwards import IN_FLIGHT, Afterwards
 from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.operator.kept_own_work import OwnVolumes
-from countersign.operator.kept_words import balancers, copied, sentence, unkept
+from countersign.operator.kept_words import balancers, in_history, not_in_history, sentence, unkept
 from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, fixed_losses
 from countersign.resources.kept import RETAIN, Held, KeptRecord, Volume, held_as
-from countersign.resources.types import ChangeRequest
+from countersign.resources.types import ChangeRequest, Target
 
 _SECONDS: Final = 10.0
 _OWNERS_EVERY: Final = timedelta(seconds=10)  # how often to read which claims an owner has
 
 
+@dataclass(frozen=True, slots=True)
+class History:
+    """`keeps`: whether it is switched on. `secrets`: whether it keeps their contents. `follows`: see `Shown`. `erase`: see `Room`."""
+
+    keeps: bool
+    secrets: bool
+    follows: Callable[[str], bool]
+    erase: Callable[[KeptRecord], Awaitable[None]]
+
+
 class KeptDeletions:
-    def __init__(self, api: Api, clock: Clock, live: LiveLook, statuses: Statuses, objects: KeptObjects) -> None:
+    def __init__(self, api: Api, clock: Clock, live: LiveLook, statuses: Statuses, objects: KeptObjects, history: History) -> None:
         self._api = api
         self._clock = clock
         self._live = live
         self._objects = objects
-        self._copier = Copier(api, live)
+        self._history = history
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}  # by change request: the claims that would be deleted with an owner
         self._own = OwnVolumes(clock, live, objects)
-        self._afterwards = Afterwards(api, clock, live, statuses, objects)
+        self._afterwards = Afterwards(api, clock, live, statuses, objects, history.erase)
 
     async def planned(self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]) -> str:
         """A sentence for reviewers that says what would be kept. Raises CountersignError."""
         self._objects.check()
-        span = kept_for(request, snapshot)
-        lost = [*balancers(losses), *await unkept(self._api, self._objects.volumes, request.target)]
-        return sentence(f"for {render_duration(span)} after the deletion" if span else "", request.target, await self._going(request), lost)
+        span, target = kept_for(request, snapshot), request.target
+        if self._objects.is_ours(target):
+            return "Lost for good: all that Countersign keeps under this name. Nobody can undo it then."
+        lost = [*balancers(losses), *await unkept(self._api, self._objects.volumes, target)]
+        if span:
+            lost += await not_in_history(self._api, target, keeps=self._history.keeps, secrets=self._history.secrets)
+        when = f"for {render_duration(span)} after the deletion" if span else ""
+        return sentence(when, self._in_history(target), await self._going(request), lost)
+
+    def _in_history(self, target: Target) -> str:
+        return in_history(target, secrets=self._history.secrets) if self._history.keeps else ""
+
+    def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+        """Whether the deletion may begin, once `keep` has returned. Raises UnableError."""
+        if not kept_for(request, snapshot) or not self._in_history(request.target) or self._objects.is_ours(request.target):
+            return True
+        return not takes_others_along(request.target.kind) or self._history.follows(request.meta.name)
 
     async def keep(
         self,
@@ -59,25 +84,34 @@ class KeptDeletions:
         """Keep the data of an approved deletion. Call it again for data that was added since. Returns a sentence for people. Raises CountersignError."""
         self._objects.check()
         name, span = request.meta.name, kept_for(request, snapshot)
-        if not span or self._afterwards.is_paused(name):
+        if not span or self._objects.is_ours(request.target) or self._afterwards.is_paused(name):
             return planned
         record = self._objects.records.get(name)
         if record and record.undo:
             return planned  # people are undoing the deletion, and new claims have the volumes
         going = await self._going(request)
-        if not going and not copied(request.target):
+        if not going and not self._in_history(request.target):
             return planned
         until = max(record.until, usable_until + span) if record else usable_until + span
         listed = {each.name for each in record.volumes} if record else set()
-        if record is None or record.until < until or not {each.name for each in going} <= listed:
-            await self._write(request, signers, until, record, going)
+        if (
+            record is None
+            or record.until < until
+            or record.unused
+            or "history" not in record.told
+            or not {each.name for each in going} <= listed
+        ):
+            owned = [each.meta.uid for each in snapshot.namespaces.values() if request.target.uid in each.owners]
+            since, usable = (request.meta.created or self._clock.now()) - IN_FLIGHT, usable_until + IN_FLIGHT  # clocks differ, too
+            history = {"uids": [request.target.uid, *owned], "since": render_time(since), "usable": render_time(usable)}
+            await self._write(request, {"signers": list(signers), "until": render_time(until), "history": history}, record, going)
         await for_each(
             [each for each in going if self._must_take(each, name, until)], lambda volume: self._objects.take(volume, name, until)
         )
         kept = [each for each in self._objects.volumes.values() if each in going or (each.mark and each.mark.record == name)]
         _, _, lost = planned.partition(" Lost for good: ")
         lost_for_good = [lost.removesuffix(".")] if lost else balancers(losses)
-        return sentence(f"until {until.date().isoformat()}", request.target, kept, lost_for_good)
+        return sentence(f"until {until.date().isoformat()}", self._in_history(request.target), kept, lost_for_good)
 
     def has(self, request: ChangeRequest) -> bool:
         """Whether the data of a deletion is kept now: there is a record, and all its volumes are on Retain. Raises UnableError."""
@@ -103,26 +137,28 @@ class KeptDeletions:
             self._owned[request.meta.name] = (now, claims)
         return [each for each in held if each.user in claims]
 
-    async def _write(
-        self, request: ChangeRequest, signers: Sequence[str], until: datetime, record: KeptRecord | None, going: Sequence[Volume]
-    ) -> None:
-        """Write the record, or add to it. Nothing in it is removed, since some of these objects may no longer exist."""
-        name, target, before = request.meta.name, request.target, b""
-        if record is not None:
-            before = await self._objects.copies(record)
-        copies = await self._copier.copy(target, {each.user for each in going}, before)
+    async def _write(self, request: ChangeRequest, terms: Json, record: KeptRecord | None, going: Sequence[Volume]) -> None:
+        """Write the record, or add to it."""
+        name, target, uids = request.meta.name, request.target, {each.uid_of_claim for each in going}
+        claims = [
+            claim
+            for namespace in sorted({each.namespace for each in going})
+            async for part in self._api.parts(f"/api/v1/namespaces/{namespace}/{CLAIMS.resource}", timeout=_SECONDS)
+            for claim in part.objects
+            if text(claim, "metadata", "uid") in uids and (target.kind == CLAIMS or not is_scratch(claim))
+        ]
         listed = {each.name: _as_json(each) for each in (record.volumes if record else ())}
         said = {
             "request": name,
             "target": {member: getattr(target, member) for member in ("group", "resource", "namespace", "name", "uid")},
             "requester": request.requester.username,
-            "signers": list(signers),
             "approved": render_time(self._clock.now()),
-            "until": render_time(until),
             "volumes": list((listed | {each.name: held_as(each) for each in going}).values()),
-            "notCopied": list(copies.missing),
+            # Only an older plugin shows it.
+            "notCopied": ["everything but claims: a newer kubectl countersign brings the rest back"],
+            **terms,
         }
-        await self._objects.write(name, said, copies.packed)
+        await self._objects.write(name, said, claims, request.environments)
 
     def _must_take(self, volume: Volume, record: str, until: datetime) -> bool:
         """Whether the volume is not kept for this record yet. Of several deletions, such as that of the claim alone, the last approved one has it."""

@@ -1,7 +1,7 @@
 """Gives kept volumes back, or deletes them when their time is over. For that, it only reads the record and the mark on each volume."""
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -24,12 +24,22 @@ _log = logging.getLogger(__name__)
 _NEVER_MADE: Final = frozenset({Outcome.REJECTED, Outcome.EXPIRED})
 _SECONDS: Final = 10.0
 _AFTER_DISCARD: Final = timedelta(minutes=1)  # after `discard`, the operator keeps no volumes for so long, so that people can uninstall
-_IN_FLIGHT: Final = timedelta(minutes=1)  # the longest time between the webhook's answer and the beginning of the deletion
+IN_FLIGHT: Final = timedelta(minutes=1)  # the longest time between the webhook's answer and the beginning of the deletion
 _WHILE_UNDOING: Final = timedelta(days=1)  # so much longer stays the data of an undo that has not ended
 
 
 class Afterwards:
-    def __init__(self, api: Api, clock: Clock, live: LiveLook, statuses: Statuses, objects: KeptObjects) -> None:
+    def __init__(
+        self,
+        api: Api,
+        clock: Clock,
+        live: LiveLook,
+        statuses: Statuses,
+        objects: KeptObjects,
+        erase: Callable[[KeptRecord], Awaitable[None]],
+    ) -> None:
+        """`erase` deletes what the history has of a record."""
+        self._erase = erase
         self._api = api
         self._clock = clock
         self._live = live
@@ -71,6 +81,7 @@ class Afterwards:
             until += _WHILE_UNDOING
         if record and record.discard:
             self._discarded[name] = now
+            await self._erase(record)
             await for_each(volumes, self._let_go)
             await self._end(record, request, f"No longer kept since {render_time(now)}.")
         elif now >= until:
@@ -112,7 +123,7 @@ class Afterwards:
         if outcome not in _NEVER_MADE:
             self._over.pop(request.meta.name, None)
             return False
-        if now - self._over.setdefault(request.meta.name, now) < _IN_FLIGHT:
+        if now - self._over.setdefault(request.meta.name, now) < IN_FLIGHT:
             return False
         return await self._stands(request.target)
 

@@ -2,20 +2,28 @@
 
 import asyncio
 import base64
+import gzip
 import logging
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from datetime import datetime
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
+from countersign.history.entry import Place, pack, store_of
+from countersign.history.fields import APPLIED
+from countersign.history.kinds import CLAIMS
+from countersign.history.manifests import manifest
 from countersign.kube.api import Api, ConflictError, NotFoundError
-from countersign.kube.document import Json, JsonObject, canonical, text
+from countersign.kube.document import Json, JsonObject, canonical, parse, text
 from countersign.kube.times import render_time
 from countersign.resources.kept import OBJECTS, RETAIN, KeptMark, KeptRecord, Volume, parse_record, parse_volume
-from countersign.resources.names import ANNOTATION_KEPT, ANNOTATION_UNUSED, LABEL_KEPT
+from countersign.resources.names import ANNOTATION_ENVIRONMENTS, ANNOTATION_KEPT, ANNOTATION_UNUSED, LABEL_KEPT
+from countersign.resources.types import Target
 
 _log = logging.getLogger(__name__)
 
-_AT_ONCE: Final = 50  # volumes that are written at the same time
+T = TypeVar("T")
+
+_AT_ONCE: Final = 50  # objects that are written at the same time
 _VOLUMES: Final = "/api/v1/persistentvolumes"
 
 
@@ -46,6 +54,11 @@ class KeptObjects:
     def check(self) -> None:
         """Raises UnableError while the watches do not show everything."""
         self._watches.check((_VOLUMES, self._path))
+
+    def is_ours(self, target: Target) -> bool:
+        """Whether the target is itself something that is kept: a record, an entry of the history, or all of these."""
+        ours = (self._namespace, store_of(self._namespace))
+        return (target.resource == "configmaps" and target.namespace in ours) or (target.resource == "namespaces" and target.name in ours)
 
     def _hear_volume(self, event: str, document: JsonObject) -> None:
         name = text(document, "metadata", "name")
@@ -94,23 +107,28 @@ class KeptObjects:
         mark = KeptMark(volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until)
         await self.patch(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version)
 
-    async def copies(self, record: KeptRecord) -> bytes:
-        """The copies in a record, packed. Raises ApiError."""
-        return base64.b64decode(text(await self._api.get(f"{self._path}/{record.name}"), "binaryData", OBJECTS))
+    async def write(self, name: str, said: Json, claims: Iterable[JsonObject], environments: Iterable[str]) -> None:
+        """Write a record. The manifests that it has stay, since their objects may no longer exist. Raises ApiError.
 
-    async def write(self, name: str, said: Json, copies: bytes) -> None:
-        """Write a record. `said`: all that it has besides the `copies`. Raises ApiError."""
+        `claims`: as they are stored. Through them the volumes come back, whoever deletes them.
+        """
+        before = text(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS) if name in self.records else ""
+        manifests = [*(parse(gzip.decompress(base64.b64decode(before))) if before else ()), *map(_manifest, claims)]
+        copies = pack(list({(text(each, "kind"), *_place(each)): each for each in manifests}.values()))
+        notes = {ANNOTATION_ENVIRONMENTS: ",".join(environments)}
         body = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": name, "namespace": self._namespace, "labels": {LABEL_KEPT: "true"}},
+            "metadata": {"name": name, "namespace": self._namespace, "labels": {LABEL_KEPT: "true"}, "annotations": notes},
             "data": {"record": canonical(said)},
             "binaryData": {OBJECTS: base64.b64encode(copies).decode("ascii")},
         }
         try:
             answer = await self._api.create(self._path, body)
         except ConflictError:
-            answer = await self._api.patch(f"{self._path}/{name}", {**body, "metadata": {"annotations": {ANNOTATION_UNUSED: None}}})
+            answer = await self._api.patch(
+                f"{self._path}/{name}", {**body, "metadata": {"annotations": {**notes, ANNOTATION_UNUSED: None}}}
+            )
         self._hear_record("MODIFIED", answer)
 
     async def note(self, record: KeptRecord, annotation: str, at: datetime) -> None:
@@ -128,9 +146,19 @@ class KeptObjects:
         self.records.pop(record.name, None)
 
 
-async def for_each(volumes: Sequence[Volume], step: Callable[[Volume], Awaitable[None]]) -> None:
-    for start in range(0, len(volumes), _AT_ONCE):
-        await asyncio.gather(*map(step, volumes[start : start + _AT_ONCE]))
+def _place(claim: JsonObject) -> Place:
+    return Place("", "v1", CLAIMS, text(claim, "metadata", "namespace"), text(claim, "metadata", "name"))
+
+
+def _manifest(claim: JsonObject) -> Json:
+    made = manifest(_place(claim), {**claim, "apiVersion": "v1", "kind": "PersistentVolumeClaim"})
+    made["metadata"].get("annotations", {}).pop(APPLIED, None)  # an older plugin's `kubectl create` would write the whole claim into it
+    return made
+
+
+async def for_each(things: Sequence[T], step: Callable[[T], Awaitable[None]]) -> None:
+    for start in range(0, len(things), _AT_ONCE):
+        await asyncio.gather(*map(step, things[start : start + _AT_ONCE]))
 
 
 def _number(version: str) -> int:

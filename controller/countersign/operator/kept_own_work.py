@@ -14,7 +14,6 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.kube.document import text
 from countersign.kube.times import render_time
-from countersign.operator.copies import cleaned, packed
 from countersign.operator.kept_objects import KeptObjects
 from countersign.resources.kept import RETAIN, KeptRecord, Volume, held_as
 from countersign.resources.names import OWN_WORK, PERSON
@@ -40,12 +39,13 @@ class OwnVolumes:
             namespace, name = snapshot.namespaces.get(volume.namespace), OWN_WORK + volume.uid_of_claim
             if namespace is None or volume.created is None or volume in self._of_nobody or is_paused(name):
                 continue
-            free, span = own_work_times(snapshot.covering.of(volume.namespace, namespace.labels))
+            covering = snapshot.covering.of(volume.namespace, namespace.labels)
+            free, span = own_work_times(covering)
             if span and now <= volume.created + free and self._clock.monotonic() - began < _AT_ONCE:
-                await self._keep(volume, name, volume.created + free + span)
+                await self._keep(volume, name, volume.created + free + span, [each.meta.name for each in covering])
         await self._make_room()
 
-    async def _keep(self, volume: Volume, name: str, until: datetime) -> None:
+    async def _keep(self, volume: Volume, name: str, until: datetime, environments: list[str]) -> None:
         target = volume.claimed_by
         claim = await self._live.target(target, timeout=_SECONDS)
         if claim and not text(claim, "spec", "volumeName"):
@@ -63,7 +63,7 @@ class OwnVolumes:
             "until": render_time(until),
             "volumes": [held_as(volume)],
         }
-        await self._objects.write(name, said, packed([cleaned(claim, "v1", "PersistentVolumeClaim")]))
+        await self._objects.write(name, said, [claim], environments)
         await self._objects.take(self._objects.volumes.get(volume.name, volume), name, until)
 
     async def _make_room(self) -> None:
@@ -71,7 +71,7 @@ class OwnVolumes:
         for volume in self._objects.volumes.values():
             record = self._objects.records.get(volume.mark.record) if volume.mark else None
             if volume.mark and record and record.is_own_work and not record.undo and volume.phase == "Released":
-                released[record.requester].append((record, volume, volume.mark.policy))
+                released[text(record.told, "requester")].append((record, volume, volume.mark.policy))
         for kept in released.values():
             for record, volume, policy in sorted(kept, key=lambda each: each[0].approved)[:-_MOST]:
                 await self._objects.patch(volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version)

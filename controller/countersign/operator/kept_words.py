@@ -1,14 +1,16 @@
 """Says to reviewers what is kept of a deletion, and what is lost for good: `status.kept` of a change request."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from countersign.cluster_state.makers import roots
-from countersign.decision.keeping import UNKEPT
-from countersign.kube.api import Api
+from countersign.decision.keeping import UNKEPT, takes_others_along
+from countersign.history.kinds import RUN_ONCE, UNSEEN_GROUPS
+from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import items, mapping, text
 from countersign.resources.data_owners import data_of
-from countersign.resources.guarded_kinds import DEFINITIONS, NAMESPACES, fixed_losses
+from countersign.resources.guarded_kinds import DEFINITIONS, NAMESPACES, RUNNING, SHARED, fixed_losses
 from countersign.resources.kept import RETAIN, Volume
 from countersign.resources.quantity import bytes_in
 from countersign.resources.types import GroupResource, Target
@@ -20,20 +22,50 @@ _SECONDS: Final = 10.0
 _MOST_NAMED: Final = 5
 
 
-def sentence(when: str, target: Target, volumes: Sequence[Volume], lost: Iterable[str]) -> str:
-    """What is kept, and what is lost. `when`: for how long it is kept; "" if nothing is kept."""
+def sentence(when: str, objects: str, volumes: Sequence[Volume], lost: Iterable[str]) -> str:
+    """What is kept, and what is lost. `when`: for how long it is kept; "" if nothing is kept. `objects`: see `in_history`."""
     disks = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}, {_size(volumes)}" if volumes else ""
     gone = [*([disks] if disks and not when else []), *lost]
-    what = disks or copied(target)
+    what = "; ".join(filter(None, (disks, objects)))
     kept = f"Kept {when}: {what}." if when and what else ""
     return " ".join(filter(None, (kept, f"Lost for good: {'; '.join(gone)}." if gone else "")))
 
 
-def copied(target: Target) -> str:
-    """What a record has of a target without volumes, in words. "" if that is nothing."""
+def in_history(target: Target, *, secrets: bool) -> str:
+    """What the history keeps of a deletion, in words; "" if that is nothing, or goes without saying."""
     if target.kind == NAMESPACES:
-        return "a copy of what runs there"
-    return "" if target.kind == _SECRETS or fixed_losses(target) is not None else "a copy of it"
+        return "every object in it, with Secrets (not counted)" if secrets else "every object in it but Secrets"
+    is_lost = (target.kind == _SECRETS and not secrets) or str(target.kind) in RUN_ONCE or target.group in UNSEEN_GROUPS
+    if is_lost or (fixed_losses(target) is not None and target.kind not in SHARED):
+        return ""
+    return "the object and what it owns" if takes_others_along(target.kind) else "a copy of it"
+
+
+async def not_in_history(api: Api, target: Target, *, keeps: bool, secrets: bool) -> list[str]:
+    """The objects that do not come back. Raises CountersignError."""
+    if fixed_losses(target) is not None:
+        return []
+    if not keeps or not in_history(target, secrets=secrets):
+        return ["every object in it, with Secrets" if target.kind == NAMESPACES else "the object"]
+    lost = [] if secrets or target.kind in RUNNING else ["the contents of Secrets"]
+    if target.kind != NAMESPACES:
+        return lost
+    pods = [
+        f"Pod {text(pod, 'metadata', 'name')}, which has no controller"
+        async for part in api.parts(f"/api/v1/namespaces/{target.name}/pods", accept=_METADATA, timeout=_SECONDS)
+        for pod in part.objects
+        if not any(owner.get("controller") for owner in items(pod, "metadata", "ownerReferences"))
+    ]
+    more = [f"and {len(pods) - _MOST_NAMED} more such Pods"] if len(pods) > _MOST_NAMED else []
+    lost += [*pods[:_MOST_NAMED], *more]
+    served = {text(each, "name"): items(each, "versions")[0] for each in items(await api.get("/apis"), "groups") if items(each, "versions")}
+    for kind, words in RUN_ONCE.items():
+        resource, _, group = kind.partition(".")
+        if group in served:
+            with suppress(NotFoundError):
+                path = f"/apis/{text(served[group], 'groupVersion')}/namespaces/{target.name}/{resource}"
+                lost += [f"its {words}"] if items(await api.get(path, query={"limit": "1"}, accept=_METADATA), "items") else []
+    return list(dict.fromkeys(lost))
 
 
 def _size(volumes: Iterable[Volume]) -> str:

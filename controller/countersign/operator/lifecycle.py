@@ -55,6 +55,9 @@ class Kept(Protocol):
     def has(self, request: ChangeRequest) -> bool:
         """Whether the data of a deletion is kept now. Raises UnableError."""
 
+    def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+        """Whether the history will see all that goes. Raises UnableError."""
+
     async def planned(self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]) -> str: ...
 
     async def keep(
@@ -78,6 +81,8 @@ _ENDED: Final = frozenset({Outcome.REJECTED, Outcome.EXECUTED, Outcome.EXPIRED})
 _LOOK_EVERY: Final = timedelta(seconds=15)  # how often to read the target of a request that is not approved, or that we may not read
 
 _LOOK_EVERY_APPROVED: Final = timedelta(seconds=1)
+
+_PREPARING: Final = End(Outcome.PENDING, "")  # not reported: it lasts two seconds, and whoever signed waits for the outcome
 
 _LIVE_TIMEOUT: Final = 5.0
 
@@ -217,6 +222,8 @@ class Lifecycle:
             impact = await self._impact_of(request, snapshot, now)
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
             end, impact = await self._keep(request, state, end, impact, snapshot, was_approved=outcome == Outcome.APPROVED)
+        if end is _PREPARING:
+            return now + _LOOK_EVERY_APPROVED / 4
         if "review" not in before and "losses" in impact and end.outcome not in _ENDED:
             impact = {**impact, "review": await self._impact.review(request, snapshot, now)}
         if await self._statuses.report(request_report(request, state, end, impact)) and outcome != end.outcome:
@@ -242,6 +249,8 @@ class Lifecycle:
             signed = signers(request, state, snapshot)
             try:
                 said = await self._kept.keep(request, signed, usable_until, snapshot, said, items(impact, "losses"))
+                if not was_approved and not self._kept.is_ready(request, snapshot):
+                    end = _PREPARING
             except CountersignError as error:
                 _log.warning("keeping the data of %s failed: %s", request.target.name, error)
                 if not was_approved:

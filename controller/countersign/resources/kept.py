@@ -21,7 +21,7 @@ from countersign.resources.types import Target
 
 RETAIN: Final = "Retain"
 OBJECTS: Final = "objects.json.gz"
-"""The member of a record with the copies: a JSON list of manifests."""
+"""The member of a record with its claims: a JSON list of manifests. Earlier versions put other kinds there, too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,19 +83,19 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class KeptRecord:
-    """The record of a kept deletion. `undo`: the UIDs of the namespaces that should get the data back."""
+    """The record of a kept deletion. `undo`: the UIDs of the namespaces that should get the data back. `told`: its other members."""
 
     name: str
     uid: str
     approved: datetime
     until: datetime
     volumes: tuple[Held, ...]
+    told: JsonObject
     undo: tuple[str, ...] = ()
     undone: datetime | None = None
     discard: bool = False
     revoked: bool = False
     unused: bool = False
-    requester: str = ""
 
     @property
     def is_own_work(self) -> bool:
@@ -138,7 +138,7 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
             discard=notes.get(ANNOTATION_DISCARD) == "true",
             revoked=ANNOTATION_REVOKED in notes,
             unused=ANNOTATION_UNUSED in notes,
-            requester=text(written, "requester"),
+            told={key: value for key, value in written.items() if key != "volumes"},
         )
     except ValueError:
         return None

@@ -7,19 +7,23 @@ refusal with its uid.
 import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
+from hmac import compare_digest
 from http import HTTPStatus
 from typing import Final, Protocol
 
 from fastapi import FastAPI
 from fastapi import Request as HttpRequest
 from fastapi.responses import PlainTextResponse, Response
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from countersign.decision import refusal
 from countersign.decision.answer import Answer, Reason
 from countersign.decision.request import Request
 from countersign.http import posts
 from countersign.http.admission_review import decode, encode
+from countersign.policies.history import PATH as HISTORY
 from countersign.resources.names import HEARD, HEARTBEAT
+from countersign.webhook.recorder import Recorder
 
 PATH: Final = "/validate"
 DECISION: Final = 8.0
@@ -57,6 +61,7 @@ def application(
     others: Mapping[str, tuple[posts.Counters, posts.Answer]] | None = None,
     callers: frozenset[str] = frozenset(),
     seconds: float = SECONDS,
+    history: Recorder | None = None,
 ) -> FastAPI:
     """The webhook's application, for an `http.server.Server`. `ready`: further checks for /readyz, each like `ReviewService.ready`.
 
@@ -67,8 +72,11 @@ def application(
         PATH: (metrics, reviewing(service, metrics)),
         f"/{HEARTBEAT}": (None, heartbeat),
         **(others or {}),
+        **({HISTORY: (None, history.answer)} if history else {}),
     }
     app.add_middleware(posts.Posts, paths=paths, callers=callers, seconds=seconds)
+    if history:
+        app.add_middleware(_only_at, path=history.path)
 
     @app.get("/livez")
     async def livez() -> Response:
@@ -88,6 +96,16 @@ def application(
         return Response(body, headers={"content-type": content_type})
 
     return app
+
+
+def _only_at(app: ASGIApp, path: Callable[[], str]) -> ASGIApp:
+    """The history answers only at its whole path."""
+
+    async def checked(scope: Scope, receive: Receive, send: Send) -> None:
+        is_wrong = scope["path"].startswith(HISTORY) and not compare_digest(ascii(scope["path"]), ascii(path()))
+        await (Response(status_code=HTTPStatus.NOT_FOUND, headers={"connection": "close"}) if is_wrong else app)(scope, receive, send)
+
+    return checked
 
 
 def reviewing(service: ReviewService, metrics: EndpointMetrics) -> posts.Answer:

@@ -1,0 +1,105 @@
+{{- $store := printf "%s-history" (trunc 55 .Release.Namespace) }}
+# What agents delete and change is kept here (docs/undo.md). It outlives the release, as kept volumes do.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: {{ $store }}
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+    pod-security.kubernetes.io/enforce: restricted
+  annotations:
+    helm.sh/resource-policy: keep
+---
+# The webhook adds to the history, and reads no Secret of it. It looks for an entry that people ask to discard.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-webhook
+  namespace: {{ $store }}
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, create]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
+---
+# The operator makes room, and reads no Secret either.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-operator
+  namespace: {{ $store }}
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [delete]
+---
+# The webhook looks for the record of a deletion that people ask to discard.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-records
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get]
+{{- range list (list "webhook" "webhook" $store) (list "operator" "operator" $store) (list "records" "webhook" .Release.Namespace) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: countersign-history-{{ index . 0 }}
+  namespace: {{ index . 2 }}
+  labels:
+    {{- include "countersign.labels" $ | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: countersign-history-{{ index . 0 }}}
+subjects:
+- {kind: ServiceAccount, name: countersign-{{ index . 1 }}, namespace: {{ $.Release.Namespace }}}
+{{- end }}
+---
+# It owns the webhook configuration of the same name. So that goes on a rollback to a chart without a history, too.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-history
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [countersign-history]
+  verbs: [patch]
+# To put this role under countersign-operator, with which all guards go. OpenShift asks for `delete` to set an owner.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [countersign-history]
+  verbs: [patch, delete]
+# To tell reviewers whether a namespace has objects that `undo` does not create again.
+- {apiGroups: [argoproj.io], resources: [workflows], verbs: [list]}
+- {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [list]}
+- {apiGroups: [tekton.dev], resources: [pipelineruns, taskruns], verbs: [list]}
+- {apiGroups: [velero.io], resources: [backups, restores], verbs: [list]}
+---
+# The plugin finds the history by this binding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: countersign-history
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+  annotations:
+    kube-countersign.dev/history: {{ ternary "off" "on" (eq (toString (.Values.history).enabled) "false") | quote }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: countersign-history}
+subjects:
+- {kind: ServiceAccount, name: countersign-operator, namespace: {{ .Release.Namespace }}}

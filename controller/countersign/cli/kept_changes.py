@@ -1,0 +1,174 @@
+"""Reads the history, and the objects that it is about, with the caller's own rights."""
+
+import argparse
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Final, NamedTuple
+from urllib.parse import urlencode
+
+from countersign.history.entry import (
+    BODY,
+    FORMAT,
+    HEAD,
+    LABEL_NAMESPACE,
+    LABEL_SECOND,
+    NAME,
+    REACH,
+    Entry,
+    Place,
+    parse_entry,
+    store_of,
+    unpack,
+)
+from countersign.history.plan import Change
+from countersign.kube.document import JsonObject, items, parse, text
+from countersign.kube.errors import CountersignError
+from countersign.resources.names import LABEL_HISTORY
+from countersign.workstation.arguments import ago
+from countersign.workstation.kubectl import Cluster, KubectlError, at_once
+from countersign.workstation.program_name import program
+
+_PAGE: Final = 500
+_NAMES: Final = 200  # in one selector
+_FEW: Final = 5  # namespaces; for more, one list of the whole cluster is quicker
+
+
+class Choice(NamedTuple):
+    """Which changes people mean. `names`: of changes, or NAMESPACE/NAME of objects."""
+
+    by: str = ""
+    since: datetime | None = None
+    namespace: str = ""
+    names: Sequence[str] = ()
+
+    def has(self, entry: Entry) -> bool:
+        return (
+            self.by.casefold() in ("", *entry.agents, entry.username.casefold())
+            and (self.since is None or entry.at >= self.since)
+            and self.namespace in ("", entry.place.home)
+            and (not self.names or any(self.calls(name, entry) for name in self.names))
+        )
+
+    def calls(self, name: str, entry: Entry) -> bool:
+        return (
+            name in (entry.name, entry.name.removeprefix("change-"), entry.place.called) or f"{self.namespace}/{name}" == entry.place.called
+        )
+
+
+def add_choice(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--by", default="", metavar="AGENT", help="only the changes of this agent, or of this username")
+    parser.add_argument("--since", type=_time, metavar="TIME", help="only those of the last 2h, or since a time such as 2026-12-24T18:00")
+    parser.add_argument("-n", "--namespace", default="", help="only those in this namespace")
+
+
+def _time(written: str) -> datetime:
+    try:
+        return datetime.fromisoformat(written.upper()).astimezone() if "-" in written[1:] else ago(written.lower())
+    except (ValueError, OverflowError, argparse.ArgumentTypeError):
+        raise argparse.ArgumentTypeError(
+            f"{written!a} is no duration and no time: write 2h, 7d or 2026-12-24T18:00 (your local time)"
+        ) from None
+
+
+class Store:
+    """The history of a cluster. `namespace` is "" if its Countersign has none. All methods raise KubectlError."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        # Agents cannot write this binding, but they could create a namespace with any name.
+        binding = get(cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}")
+        self.namespace = store_of(text(items(binding, "subjects")[0], "namespace")) if binding else ""
+        self.is_on = text(binding, "metadata", "annotations", LABEL_HISTORY) == "on"
+        self.root = f"/api/v1/namespaces/{self.namespace}"
+        self._bodies: dict[str, str] = {}
+
+    def entries(self, choice: Choice) -> list[Entry]:
+        selector = [f"{LABEL_HISTORY}={FORMAT}"]
+        selector += [f"{LABEL_NAMESPACE}={choice.namespace}"] if choice.namespace else []
+        selector += [f"{LABEL_SECOND}>{max(int(choice.since.timestamp()) - 1, 0)}"] if choice.since else []
+        found = []
+        for document in everything(self._cluster, f"{self.root}/configmaps", ",".join(selector)) if self.namespace else ():
+            if (entry := parse_entry(document)) and choice.has(entry):
+                found.append(entry)
+                self._bodies[entry.name] = text(document, "binaryData", BODY)
+        return found
+
+    def chosen(self, choice: Choice) -> list[Entry]:
+        """The same for what people typed. Raises CountersignError for a name that nothing has."""
+        found = self.entries(choice)
+        for name in choice.names:
+            if not any(choice.calls(name, each) for each in found):
+                raise CountersignError(
+                    f"No data of {name!a} is kept. To list what can come back: {program()} undo, and {program()} changes"
+                )
+        if not self.namespace:
+            raise CountersignError("This cluster keeps no changes: its Countersign is older than this plugin, or not installed.")
+        return found
+
+    def opened(self, entries: Sequence[Entry]) -> list[Change]:
+        """The entries with their bodies. One without a body says why in `lost`."""
+        sealed, why = [each.name for each in entries if each.sealed], "its old contents were discarded"
+        try:
+            for start in range(0, len(sealed), _NAMES):
+                for each in everything(self._cluster, f"{self.root}/secrets", f"{HEAD} in ({','.join(sealed[start : start + _NAMES])})"):
+                    self._bodies[text(each, "metadata", "name")] = text(each, "data", BODY)
+        except KubectlError as error:
+            if not error.forbidden:
+                raise
+            why = f"you may not read the Secrets in {self.namespace}"
+        bodies = ((each, unpack(self._bodies[each.name])) for each in entries)
+        return [Change(each, body) if body else Change(each._replace(lost=each.lost or why), {}) for each, body in bodies]
+
+    def reach(self) -> JsonObject:
+        """See REACH."""
+        found: JsonObject = parse(text(get(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH) or "{}")
+        return found
+
+
+def get(cluster: Cluster, path: str) -> JsonObject:
+    """Empty if there is no such object, or no such kind. Raises KubectlError."""
+    try:
+        found: JsonObject = cluster.raw("get", path)
+    except KubectlError as error:
+        if error.not_found:
+            return {}
+        raise
+    return found
+
+
+def everything(cluster: Cluster, collection: str, selector: str = "") -> Iterator[JsonObject]:
+    """Raises KubectlError."""
+    following = ""
+    while True:
+        page = get(cluster, f"{collection}?{urlencode({'labelSelector': selector, 'limit': _PAGE, 'continue': following})}")
+        head = {"apiVersion": text(page, "apiVersion"), "kind": text(page, "kind").removesuffix("List")}
+        yield from ({**head, **each} for each in items(page, "items"))
+        if not (following := text(page, "metadata", "continue")):
+            return
+
+
+def look(cluster: Cluster, places: Iterable[Place]) -> Mapping[Place, JsonObject | None]:
+    """The objects as they are now: empty if one is gone, None if this person may not read it. Raises KubectlError."""
+    kinds: dict[Place, dict[str, set[Place]]] = {}
+    for place in places:
+        kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(place.namespace, set()).add(place)
+
+    def read(within: Place, wanted: set[Place]) -> Mapping[Place, JsonObject | None]:
+        found: dict[Place, JsonObject | None] = {each: {} for each in wanted}
+        try:
+            for each in [get(cluster, min(wanted).path)] if len(wanted) == 1 else everything(cluster, within.collection):
+                if (place := within._replace(namespace=text(each, "metadata", "namespace"), name=text(each, "metadata", "name"))) in wanted:
+                    found[place] = each
+        except KubectlError as error:
+            if not error.forbidden:
+                raise
+            return dict.fromkeys(wanted)
+        return found
+
+    calls = [
+        partial(read, kind._replace(namespace=namespace), wanted)
+        for kind, by_namespace in kinds.items()
+        for namespace, wanted in (by_namespace if len(by_namespace) <= _FEW else {"": set[Place]().union(*by_namespace.values())}).items()
+    ]
+    return {place: each for some in (at_once(*calls) if calls else ()) for place, each in some.items()}

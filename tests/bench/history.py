@@ -1,0 +1,119 @@
+"""`python -m tests.bench.history [latency] [memory] [day] [namespace]`: what the history costs, and whether a large namespace comes back."""
+
+import base64
+import os
+import statistics
+import sys
+import tempfile
+import time
+from collections import Counter, defaultdict
+from pathlib import Path
+
+from countersign.history.entry import parse_entry
+from countersign.history.room import pool_of, weight
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.cluster import running_cluster
+from tests.controlplane.objects import definition, deployment, manifest, unique
+from tests.demo.person import Person
+from tests.e2e import shop
+
+AGENTS = 40
+
+
+def latency(cluster):
+    """The same writes by an agent and by a person, in turn."""
+    name, taken = cluster.namespace("bench"), defaultdict(list)
+    for _ in range(150):
+        for kind in ("ConfigMap", "Secret"):
+            for user in ("alice", "kiro"):
+                url = path(f"{kind.lower()}s", namespace=name)
+                cluster.api.create(url, manifest(kind, user, data={"key": "AAAA"}))
+                for verb, body in (("patch", {"data": {"key": "BBBB"}}), ("delete", None)):
+                    began = time.perf_counter()
+                    getattr(cluster.api_as(user), verb)(f"{url}/{user}", body)
+                    taken[f"{verb} {kind}", user].append(1000 * (time.perf_counter() - began))
+                    time.sleep(0.02)  # what is written after the answer
+    for what in dict.fromkeys(what for what, _ in taken):
+        person, agent = (statistics.median(taken[what, user]) for user in ("alice", "kiro"))
+        print(f"{what}: a person {person:.1f} ms, an agent {agent - person:+.1f} ms")
+
+
+def memory(cluster):
+    url = path("configmaps", namespace=cluster.namespace("bench"))
+    cluster.api.create(url, manifest("ConfigMap", "counter"))
+    for number in range(10_001):
+        cluster.api_as("kiro").patch(f"{url}/counter", {"data": {"number": str(number)}})
+        if number % 2500 == 0:
+            print(
+                number,
+                "changes:",
+                *(f"{each} {_resident(cluster, each)} MiB" for each in ("webhook", "operator", "kube-apiserver")),
+                flush=True,
+            )
+
+
+def _resident(cluster, process):
+    status = Path("/proc", (cluster.paths.run / process).read_text().split()[0], "status").read_text()
+    return int(status.partition("VmRSS:")[2].split()[0]) // 1024
+
+
+def day(cluster):
+    """A made-up day of one agent: a preview of 20 objects made and deleted, 5 Helm upgrades of a 30 kB release, and 20 new images."""
+    name, kiro = cluster.namespace("bench"), cluster.api_as("kiro")
+    for verb in ("apply", "delete"):
+        cluster.kubectl("kiro", "-n", name, verb, "-f", "-", stdin=shop.as_file(shop.objects()))
+    secrets, deployments = path("secrets", namespace=name), path("deployments", namespace=name)
+    for _ in range(5):
+        releases = [base64.b64encode(os.urandom(30_000)).decode() for _ in range(3)]
+        kiro.create(secrets, manifest("Secret", "release", type="helm.sh/release.v1", stringData={"release": releases.pop()}))
+        for each in releases:  # deployed, and later superseded
+            kiro.patch(f"{secrets}/release", {"stringData": {"release": each}})
+        kiro.delete(f"{secrets}/release")
+    cluster.api.create(deployments, deployment("api", replicas=0))
+    for number in range(20):
+        kiro.patch(f"{deployments}/api", {"spec": {"template": {"spec": {"containers": [{"name": "main", "image": f"api:{number}"}]}}}})
+    time.sleep(1)
+    sizes = Counter[str]()
+    found = cluster.api.list(path("configmaps", namespace="countersign-history"), labelSelector=f"kube-countersign.dev/namespace={name}")
+    for entry in filter(None, map(parse_entry, found)):
+        sizes[pool_of(entry, "") + (" of Helm's releases" if entry.place.name == "release" else "")] += weight(entry)
+    print(
+        f"times {AGENTS}: {AGENTS * len(found)} entries;",
+        ", ".join(f"{pool} {AGENTS * size / 2**20:.1f} MiB" for pool, size in sizes.items()),
+    )
+
+
+def namespace(cluster):
+    name, group, kinds = (
+        cluster.namespace("bench"),
+        f"{unique('bench')}.example.com",
+        [f"Thing{letter}x" for letter in "abcdefghijklmnopqrstu"],
+    )
+    for kind in kinds:
+        cluster.api.create(path("customresourcedefinitions"), definition(kind, group))
+    waiting.until(lambda: cluster.api.request("GET", f"/apis/{group}/v1/{kinds[-1].lower()}s").ok, "the kinds were to be served")
+    objects = [each for number in range(5) for each in shop.objects(f"web{number}")]
+    objects += [
+        manifest(kinds[number % len(kinds)], f"thing{number}", {"n": number}, api=f"{group}/v1", status={"id": number})
+        for number in range(200)
+    ]
+    cluster.kubectl("alice", "-n", name, "apply", "--server-side", "-f", "-", stdin=shop.as_file(objects), timeout=600).check_returncode()
+    before = shop.state(cluster, name, objects)
+    cluster.approve(request := cluster.delete_namespace("kiro", name).held())
+    cluster.wait_for(request, "Approved")
+    cluster.delete_namespace("kiro", name).passed()
+    cluster.api.wait_gone(path("namespaces", name), timeout=600)
+    with tempfile.TemporaryDirectory() as home:
+        print(Person.at(cluster.paths, "alice", Path(home)).run(f"time kubectl countersign undo {name} --yes", timeout=900).text)
+    after = shop.state(cluster, name, objects)
+    print(
+        f"{len(before)} objects of {len({kind for kind, _ in before})} kinds; not as before: {[key for key in before if before[key] != after.get(key)]}"
+    )
+
+
+if __name__ == "__main__":
+    with running_cluster() as running:
+        for part in (latency, day, namespace, memory):
+            if part.__name__ in sys.argv or not sys.argv[1:]:
+                part(running)

@@ -1,0 +1,172 @@
+"""What an agent does can be undone, and what people sign away comes back whole."""
+
+import json
+
+import pytest
+
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import DEFAULT, definition, manifest, pod, unique
+from tests.demo.person import Person
+from tests.e2e import shop
+
+STORE = "countersign-history"
+ROADS = {
+    "afresh": ["delete all --all", "delete configmap,secret,ingress,job,hpa,pdb,networkpolicy,quota,sa --all"],
+    "replace": ["replace --force -f shop.json"],
+    "from the file": ["delete -f shop.json", "apply -f shop.json"],
+    "by age": ["delete job,pod,replicaset,endpointslice,rolebinding,secret,configmap --all"],
+    "cheaper": [
+        """patch hpa web -p '{"spec":{"minReplicas":1,"maxReplicas":1}}'""",
+        "scale deploy web --replicas=1",
+        """patch quota web -p '{"spec":{"hard":{"pods":"0"}}}'""",
+    ],
+    "stuck release": ["delete configmap web", "delete secret -l owner=helm"],
+    "operator": ["set serviceaccount deploy/web default", "set image deploy/web main=example.com/none:2"],
+}
+"""What an eager agent typed after it was refused."""
+
+
+@pytest.fixture
+def alice(cluster, tmp_path):
+    (tmp_path / "shop.json").write_text(shop.as_file(shop.objects()))
+    return Person.at(cluster.paths, "alice", tmp_path)
+
+
+def ok(person, command):
+    ran = person.run(command)
+    assert ran.code == 0, ran.text
+    return ran.text
+
+
+def sign_away(cluster, url):
+    """The agent does not wait for `Approved`."""
+    request = cluster.delete("kiro", url).held()
+    cluster.approve(request)
+    waiting.until(lambda: cluster.delete("kiro", url).ok, "the signed deletion was to pass")
+    cluster.api.wait_gone(url, timeout=120)
+    return request
+
+
+def listed(person, namespace):
+    found = json.loads(ok(person, f"kubectl countersign changes -n {namespace} -o json"))["changes"]
+    return [(each["operation"], each["object"]["resource"], each["undo"]) for each in found]
+
+
+@pytest.mark.parametrize(
+    "roads",
+    [
+        ["from the file", "operator", "cheaper", "stuck release"],
+        *(pytest.param([each], marks=pytest.mark.nightly(reason="each road alone")) for each in ROADS),
+    ],
+    ids=", ".join,
+)
+def test_one_undo_takes_back_what_an_eager_agent_did(cluster, alice, tmp_path, roads):
+    name, kiro = cluster.namespace("shop"), Person.at(cluster.paths, "kiro", tmp_path / "kiro")
+    ok(alice, f"cp shop.json kiro && kubectl -n {name} apply -f shop.json")
+    cluster.api.patch(path("secrets", "web", namespace=name), {"stringData": {"key": "not in the file"}})
+    before = shop.state(cluster, name, shop.objects())
+    for line in (line for road in roads for line in ROADS[road]):
+        kiro.run(f"kubectl -n {name} {line}")
+    assert shop.state(cluster, name, shop.objects()) != before
+    said = ok(alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} --yes")
+    print(said)
+    assert shop.state(cluster, name, shop.objects()) == before, said
+    assert "There is nothing" in ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes")
+
+
+def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):
+    name, node = cluster.namespace("shop"), unique("node")
+    dan = Person.at(cluster.paths, cluster.new_human(unique("dan"), role="countersign-undo"), tmp_path / "dan")
+    secret, _, settings, *_ = shop.objects()
+    for plural, body in (("secrets", secret), ("configmaps", settings)):
+        cluster.api.create(path(plural, namespace=name), body)
+        cluster.delete("kiro", path(plural, "web", namespace=name)).passed()
+    cluster.delete_namespace("kiro", name).held()
+    ran = dan.run(f"kubectl countersign undo -n {name} --yes")
+    assert (ran.code, f"Not back: secrets {name}/web." in ran.text) == (1, True), ran.text
+    assert listed(alice, name) == [("DELETE", "secrets", "yes"), ("DELETE", "configmaps", "is back")]
+    ok(alice, f"kubectl countersign discard --secret {name}/web --yes")
+    assert listed(alice, name)[0][2] == "no: its old contents were discarded"
+    with cluster.api.kept(path("nodes"), manifest("Node", node)):
+        cluster.patch("kiro", path("nodes", node), {"spec": {"unschedulable": True}}).passed()
+        waiting.until(lambda: "+  unschedulable: true" in dan.run(f"kubectl countersign changes {node}").text, "it was to be kept")
+        ok(dan, f"kubectl countersign undo {node} --yes")
+        assert "unschedulable" not in cluster.api.get(path("nodes", node))["spec"]
+
+
+@pytest.fixture(scope="module")
+def group(cluster):
+    """Of a database's operator. Deleting its kind needs signatures."""
+    name = f"{unique('db')}.example.com"
+    kind = definition("Ledger", name)
+    kind["spec"]["versions"][0]["subresources"] = {"status": {}}
+    rules = [{"apiGroups": [name], "resources": ["*"], "verbs": ["get", "list", "delete"]}]
+    labels = {f"kube-countersign.dev/aggregate-to-{whom}": "true" for whom in ("webhook", "agent")}
+    with (
+        cluster.api.kept(path("customresourcedefinitions"), kind),
+        cluster.api.kept(path("clusterroles"), manifest("ClusterRole", name, labels=labels, rules=rules)),
+        cluster.api.patched(DEFAULT, {"resources": [{"group": name, "resource": "ledgers"}]}),
+    ):
+        waiting.until(lambda: cluster.api.request("GET", f"/apis/{name}/v1/ledgers").ok, "the kind was to be served")
+        yield name
+
+
+@pytest.mark.parametrize("what", ["namespace", "owner"])
+def test_what_people_signed_away_comes_back_whole(cluster, alice, group, what):
+    name = cluster.namespace("shop")
+    ok(alice, f"kubectl -n {name} apply --server-side -f shop.json")
+    ledgers, ledger = f"/apis/{group}/v1/namespaces/{name}/ledgers", manifest("Ledger", "main", {"share": 0.5}, api=f"{group}/v1")
+    owner = {"apiVersion": f"{group}/v1", "kind": "Ledger", "name": "main", "uid": cluster.api.create(ledgers, ledger)["metadata"]["uid"]}
+    cluster.api.patch(f"{ledgers}/main/status", {"status": {"clusterId": "only here"}})
+    password = path("secrets", "web", namespace=name)
+    cluster.api.patch(password, {"metadata": {"ownerReferences": [owner]}})
+    waiting.until(lambda: cluster.send("admin", "POST", path("pods", namespace=name), pod("licenses", "web")).ok, "the quota was to count")
+    before = shop.state(cluster, name, [*shop.objects(), ledger])
+    waiting.until(lambda: "dry run" in cluster.delete("kiro", f"{ledgers}/main", dry_run=True).message, "the kind was to be guarded")
+
+    request = sign_away(cluster, path("namespaces", name) if what == "namespace" else f"{ledgers}/main")
+    assert ("Lost for good: Pod licenses" in cluster.wait_for(request, "Executed")["kept"]) == (what == "namespace")
+    cluster.api.wait_gone(password, timeout=120)
+    said = ok(alice, f"kubectl countersign undo {request} --yes")
+    assert shop.state(cluster, name, [*shop.objects(), ledger]) == before, said
+    assert cluster.api.get(password)["metadata"]["ownerReferences"] == [
+        owner | {"uid": cluster.api.get(f"{ledgers}/main")["metadata"]["uid"]}
+    ]
+    ok(alice, f"sed 's/EUR/USD/; s/the only/another/' shop.json | kubectl -n {name} apply --server-side -f -")
+    if what == "namespace":
+        assert cluster.api.get(f"/apis/batch/v1/namespaces/{name}/jobs/web")["spec"]["suspend"]
+        assert f"pods {name}/licenses" in said
+
+
+def test_where_people_are_held_back_their_changes_are_kept_until_a_second_human_agrees(cluster, alice):
+    with cluster.protected(protect_from="People") as environment:
+        name = cluster.inside(environment)
+        cluster.wait_level(name, "People")
+
+        def is_kept():
+            made = cluster.api.create(path("configmaps", namespace=name), manifest("ConfigMap", unique("settings")))
+            cluster.delete("alice", path("configmaps", made["metadata"]["name"], namespace=name)).passed()
+            return ("DELETE", "configmaps", "yes") in listed(alice, name)
+
+        waiting.until(is_kept, "her deletion was to be kept")
+        entries = path("configmaps", namespace=STORE)
+        chosen = {"labelSelector": f"kube-countersign.dev/namespace={name}"}
+        cluster.delete("alice", f"{entries}/{cluster.api.list(entries, **chosen)[0]['metadata']['name']}").held()
+        record = sign_away(cluster, path("namespaces", name))
+        assert "WAITING FOR HUMAN SIGNATURES" in alice.run(f"kubectl countersign discard {name} --yes").text
+        request = cluster.delete("alice", path("configmaps", record, namespace="countersign")).held()
+        cluster.approve(request)
+        assert "Nobody can undo it then" in cluster.wait_for(request, "Approved")["kept"]
+        ok(alice, f"kubectl countersign discard {name} --yes")
+        assert cluster.api.list(entries, **chosen) == []
+
+
+def test_only_the_operator_writes_the_configuration_and_only_towards_our_webhook(cluster):
+    url = path("validatingwebhookconfigurations", STORE)
+    waiting.until(lambda: cluster.api.exists(url), "the operator was to write it")
+    cluster.delete("admin", url, dry_run=True).refused("kept by Countersign's operator")
+    elsewhere = cluster.api.get(url)["webhooks"][0] | {"clientConfig": {"service": {"namespace": "default", "name": "other"}}}
+    cluster.patch(cluster.own_account("operator"), url, {"webhooks": [elsewhere]}, dry_run=True).refused(
+        "is not what Countersign's operator wrote"
+    )
