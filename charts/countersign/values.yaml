@@ -33,6 +33,15 @@ lockdownAfterTampering: false
 # How long in advance people must announce an hour without signatures (docs/breaking-glass.md).
 glassAhead: 5m
 
+# Keeps what agents delete and change, so that people can undo it (docs/undo.md).
+history:
+  # Without it, only volumes and their claims come back.
+  enabled: true
+  # The most room that it takes in etcd, in MiB.
+  sizeMiB: 128
+  # Also keeps the contents of Secrets, in Secrets. Without them, a deleted Secret is lost for good.
+  secrets: true
+
 # Denies agents what admission never sees, such as impersonation. You must be able to configure the API server (docs/authorizer.md).
 authorizer:
   # Also writes the API server's two files into the ConfigMap countersign-authorizer.
@@ -208,7 +217,7 @@ default:
   ownWork: 24h
   # Under People and Everyone: whether people let their own changes through by touching a key, in place of signatures (docs/how-to.md).
   peopleConfirm: false
-  # How long volumes and copies of what people sign away are kept, so that kubectl countersign undo can bring them back. 0s keeps nothing.
+  # How long agents' changes and what people sign away are kept, so that kubectl countersign undo can bring them back. 0s keeps nothing.
   keepDeleted: 168h
   # Who must sign.
   approvals:

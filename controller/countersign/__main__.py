@@ -27,6 +27,7 @@ _COMMANDS: Final = {
     "agent-login": "countersign.cli.autorun_login:login_command",
     "kubeconfig": "countersign.cli.run:kubeconfig_command",
     "wait": "countersign.cli.wait:wait_command",
+    "changes": "countersign.cli.changes:changes_command",
     "undo": "countersign.cli.undo:undo_command",
     "discard": "countersign.cli.discard:discard_command",
     "log": "countersign.cli.log:log_command",
@@ -64,7 +65,8 @@ Platform teams:
   {program} add                register a reviewer with their keys, or an agent with its account
   {program} protect            say how many people must sign for a namespace
   {program} doctor             check whether protection is in force, and which problems are open
-  {program} undo NAME          bring back what people signed away, with its data
+  {program} changes            list what agents deleted, changed and made
+  {program} undo NAME          take an agent's changes back, or bring back what people signed away
   {program} discard NAME       delete the data that is kept for an undo
   {program} report             count what was held, and how long people took to sign
   {program} log                read a decision log, or check its hash chain

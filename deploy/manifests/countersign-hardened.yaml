@@ -21,6 +21,22 @@ metadata:
     app.kubernetes.io/part-of: countersign
     pod-security.kubernetes.io/enforce: restricted
 ---
+# What agents delete and change is kept here (docs/undo.md). It outlives the release, as kept volumes do.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+    pod-security.kubernetes.io/enforce: restricted
+  annotations:
+    helm.sh/resource-policy: keep
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -161,6 +177,34 @@ metadata:
     app.kubernetes.io/component: operator
 # Its pods ask for the token by name; nothing else that runs under this account gets one by accident.
 automountServiceAccountToken: false
+---
+# It owns the webhook configuration of the same name. So that goes on a rollback to a chart without a history, too.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [countersign-history]
+  verbs: [patch]
+# To put this role under countersign-operator, with which all guards go. OpenShift asks for `delete` to set an owner.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [countersign-history]
+  verbs: [patch, delete]
+# To tell reviewers whether a namespace has objects that `undo` does not create again.
+- {apiGroups: [argoproj.io], resources: [workflows], verbs: [list]}
+- {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [list]}
+- {apiGroups: [tekton.dev], resources: [pipelineruns, taskruns], verbs: [list]}
+- {apiGroups: [velero.io], resources: [backups, restores], verbs: [list]}
 ---
 # For agents: broad, so that Countersign and not RBAC is what holds back the few things that need a signature, but without any right that
 # opens a direct bypass (docs/posture.md). Kinds of other API groups are added by a ClusterRole of yours
@@ -651,6 +695,61 @@ rules:
   resources: [clusterrolebindings]
   verbs: [get, create]
 ---
+# For people on call: `changes`, and `undo` of all but Secrets, roles, bindings and custom resources (docs/undo.md). Nobody is bound to it.
+# It creates workloads in every namespace, so give it only to people who could have `edit` there.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-undo
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings]
+  resourceNames: [countersign-history, countersign-operator]
+  verbs: [get]
+- apiGroups: [kube-countersign.dev]
+  resources: [changerequests]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [persistentvolumes, pods]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [patch]
+- apiGroups: [""]
+  resources: [configmaps, endpoints, limitranges, namespaces, nodes, persistentvolumeclaims, podtemplates, replicationcontrollers, resourcequotas, serviceaccounts, services]
+  verbs: [get, list, create, update]
+- apiGroups: [apps]
+  resources: [daemonsets, deployments, replicasets, statefulsets]
+  verbs: [get, list, create, update]
+- apiGroups: [autoscaling]
+  resources: [horizontalpodautoscalers]
+  verbs: [get, list, create, update]
+- apiGroups: [batch]
+  resources: [cronjobs, jobs]
+  verbs: [get, list, create, update]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [get, list, create, update]
+- apiGroups: [networking.k8s.io]
+  resources: [ingressclasses, ingresses, networkpolicies]
+  verbs: [get, list, create, update]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, create, update]
+- apiGroups: [scheduling.k8s.io]
+  resources: [priorityclasses]
+  verbs: [get, list, create, update]
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [get, list, create, update]
+---
 # The webhook reads what it decides by, and creates ChangeRequests. It updates and deletes nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -792,6 +891,24 @@ rules:
 - {apiGroups: [redis.redis.opstreelabs.in], resources: [redis, redisclusters, redisreplications], verbs: [get, list]}
 - {apiGroups: [scylla.scylladb.com], resources: [scyllaclusters], verbs: [get, list]}
 ---
+# The plugin finds the history by this binding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+  annotations:
+    kube-countersign.dev/history: "on"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: countersign-history}
+subjects:
+- {kind: ServiceAccount, name: countersign-operator, namespace: countersign}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -838,6 +955,66 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: counters
 subjects:
 - {kind: ServiceAccount, name: countersign-webhook, namespace: countersign}
 - {kind: ServiceAccount, name: countersign-operator, namespace: countersign}
+---
+# The webhook adds to the history, and reads no Secret of it. It looks for an entry that people ask to discard.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-webhook
+  namespace: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, create]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
+---
+# The operator makes room, and reads no Secret either.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-operator
+  namespace: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [delete]
+---
+# The webhook looks for the record of a deletion that people ask to discard.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-records
+  namespace: countersign
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get]
 ---
 # Its Lease, the webhook's certificate, the authority that signs it, and the addresses that know of notifications. Nobody else reads
 # the last two. `create` cannot be narrowed to a name.
@@ -891,6 +1068,54 @@ rules:
   resources: [secrets]
   resourceNames: [countersign-webhook-tls]
   verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: countersign-history-webhook
+  namespace: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: countersign-history-webhook}
+subjects:
+- {kind: ServiceAccount, name: countersign-webhook, namespace: countersign}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: countersign-history-operator
+  namespace: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: countersign-history-operator}
+subjects:
+- {kind: ServiceAccount, name: countersign-operator, namespace: countersign}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: countersign-history-records
+  namespace: countersign
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: countersign-history-records}
+subjects:
+- {kind: ServiceAccount, name: countersign-webhook, namespace: countersign}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -1032,6 +1257,12 @@ spec:
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD
           value: "5m"
+        - name: COUNTERSIGN_HISTORY
+          value: "true"
+        - name: COUNTERSIGN_HISTORY_MIB
+          value: "128"
+        - name: COUNTERSIGN_HISTORY_SECRETS
+          value: "true"
         - name: COUNTERSIGN_LOG_LEVEL
           value: "info"
         # By its family the process knows at which addresses to listen.
@@ -1195,6 +1426,12 @@ spec:
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD
           value: "5m"
+        - name: COUNTERSIGN_HISTORY
+          value: "true"
+        - name: COUNTERSIGN_HISTORY_MIB
+          value: "128"
+        - name: COUNTERSIGN_HISTORY_SECRETS
+          value: "true"
         - name: COUNTERSIGN_LOG_LEVEL
           value: "info"
         # By its family the process knows at which addresses to listen.

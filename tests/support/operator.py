@@ -24,8 +24,9 @@ from countersign.kube.document import JsonObject
 from countersign.kube.errors import UnableError
 from countersign.operator.drift import Drift
 from countersign.operator.glass import GlassWatch
+from countersign.operator.history_room import Room
 from countersign.operator.impact import ApiImpact
-from countersign.operator.keeping import KeptDeletions
+from countersign.operator.keeping import History, KeptDeletions
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lifecycle import Keeping, Lifecycle
 from countersign.operator.operator_metrics import UpkeepMetrics
@@ -112,9 +113,12 @@ class Operator:
         self.glass = GlassWatch(self.clock, self.log, self.notices, self.metrics, self.news.append)
         live = ApiLiveLook(self.api, world.snapshot)
         self.watches = HandWatches(world)
-        self.keeping = KeptDeletions(
-            self.api, self.clock, live, self.statuses, KeptObjects(self.api, self.watches, namespace="countersign", wake=lambda: None)
-        )
+        self.records = KeptObjects(self.api, self.watches, namespace="countersign", wake=lambda: None)
+        self.room = Room(self.api, self.clock, self.watches, self.records, namespace="countersign", size=2**20)
+        self.watches.follow(self.room.path, self.room.hear)
+        self.follows: Callable[[str], bool] = lambda _: True
+        history = History(keeps=True, secrets=True, follows=lambda name: self.follows(name), erase=self.room.erase)  # noqa: PLW0108  # tests replace it
+        self.keeping = KeptDeletions(self.api, self.clock, live, self.statuses, self.records, history)
         self.lifecycle = Lifecycle(
             self.api,
             self.clock,

@@ -118,6 +118,11 @@
 {{- $faults = append $faults (printf "An earlier installation left your agents their ClusterRoles. Hand them over to this one: kubectl annotate clusterroles countersign-agent countersign-agent-builtin countersign-agent-secrets --overwrite meta.helm.sh/release-name=%s meta.helm.sh/release-namespace=%s" .Release.Name .Release.Namespace) -}}
 {{- end -}}
 {{- end -}}
+{{- with lookup "v1" "Namespace" "" (printf "%s-history" (trunc 55 .Release.Namespace)) -}}
+{{- if ne (dig "metadata" "annotations" "meta.helm.sh/release-name" $.Release.Name .) $.Release.Name -}}
+{{- $faults = append $faults (printf "An earlier installation left its history. Hand it over to this one: kubectl annotate namespace %s --overwrite meta.helm.sh/release-name=%s" .metadata.name $.Release.Name) -}}
+{{- end -}}
+{{- end -}}
 {{- if .Capabilities.APIVersions.Has "kube-countersign.dev/v1alpha1/AgentIdentity" -}}
 {{- $agents := list -}}
 {{- range $identity := (lookup "kube-countersign.dev/v1alpha1" "AgentIdentity" "" "").items -}}

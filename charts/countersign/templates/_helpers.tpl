@@ -164,6 +164,12 @@ spec:
         - name: COUNTERSIGN_PAGE_KEYS_LAST
           value: {{ $root.Values.page.keysLast | quote }}
         {{- end }}
+        - name: COUNTERSIGN_HISTORY
+          value: {{ ne (toString ($root.Values.history).enabled) "false" | quote }}
+        - name: COUNTERSIGN_HISTORY_MIB
+          value: {{ ($root.Values.history).sizeMiB | default 128 | int | quote }}
+        - name: COUNTERSIGN_HISTORY_SECRETS
+          value: {{ ne (toString ($root.Values.history).secrets) "false" | quote }}
         - name: COUNTERSIGN_LOG_LEVEL
           value: {{ $root.Values.logLevel | quote }}
         # By its family the process knows at which addresses to listen.

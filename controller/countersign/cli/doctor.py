@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from countersign.escalation.posture.bypasses import BYPASSES
+from countersign.history.entry import store_of
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.words import listed
@@ -126,6 +127,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *_owners(namespaces or (), ours),
         *_conditions(identities, "agent"),
         *_bypasses(identities),
+        *_history(identities, store_of(own_namespace)),
         *_accounts(environments),
         _collected(collectors, own_namespace),
     ]
@@ -330,6 +332,16 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
     if identities and all(_reported(identity).get("Held") == "True" for identity in identities):
         more = f" Rights for ordinary work open indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)." if indirect else ""
         yield Finding(State.OK, f"The agents' rights open no direct bypass of Countersign.{more}")
+
+
+def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
+    def reads(sentence: str) -> bool:
+        name, *where = sentence.partition(":")[0].replace(",", " ").split()
+        return name == "CanReadSecrets" and (where == ["everywhere"] or store in where)
+
+    if names := [text(each, "metadata", "name") for each in identities if any(map(reads, items(each, "status", "bypasses")))]:
+        said = f"agent {listed(names, _NAMED)} can read the old values of Secrets in the namespace {store}."
+        yield Finding(State.CHECK, said, f"grant Secrets by Roles in the agent's own namespaces: {MANUAL}undo.md#the-store")
 
 
 def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:

@@ -9,6 +9,7 @@ from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import UnableError
 from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
+from countersign.resources.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
 from countersign.resources.profile import Profile
 from countersign.resources.types import Losses, Mode, Protect, ProtectedEnvironment, ProtectFrom, Reviewer
 
@@ -33,6 +34,9 @@ def matching(
     everything, kind = snapshot.environments.values(), deletion.kind
     if kind == NAMESPACES:
         return snapshot.covering.of(deletion.target.name, deletion.labels)
+    if str(kind) == "configmaps" and isinstance(who, Human) and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY)):
+        kept_for = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")  # `discard`
+        return _with_default(tuple(e for e in everything if e.meta.name in kept_for or kind in e.resources), snapshot)
     takes_data = kind in BUILT_IN or (losses is not None and losses.volumes != 0)
     runs = kind in RUNNING or (kind in SHARED and isinstance(who, Agent))
 

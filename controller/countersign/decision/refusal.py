@@ -136,7 +136,8 @@ def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) 
         Reason.NOT_KEPT,
         _causes("NotKept", name, human=False),
         f"{state}. Send this same request again in 10 seconds. {case.undone}.",
-        f"Countersign first keeps the data, so that people can undo the deletion. It has not kept these volumes yet: {listed(volumes, _SHOWN)}.",
+        "Countersign first keeps the data, so that people can undo the deletion."
+        + (f" It has not kept these volumes yet: {listed(volumes, _SHOWN)}." if volumes else ""),
         "Not kept yet: send this same request again in 10 seconds. If this lasts for some minutes, tell the person you work for: "
         "Countersign's operator may be down.",
     )

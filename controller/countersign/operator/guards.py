@@ -96,6 +96,8 @@ class CompiledGuards:
         self._jail = jail
         self._observed = observed
         self._last: tuple[object, tuple[Guard, ...], tuple[str, ...]] | None = None
+        self.site: Site | None = None
+        """None until the guards were compiled."""
 
     async def keep(
         self,
@@ -145,6 +147,7 @@ class CompiledGuards:
             made = await asyncio.to_thread(guards, site, identities, environments, reviewers, strength)
             self._last = (key, made, deal(identities, agents_only=site.agents_only).left_out)
         _, made, left_out = self._last
+        self.site = site
         await self._keeper.put_in_force(made)
         return left_out
 

@@ -41,8 +41,10 @@ from countersign.operator.drift import Drift
 from countersign.operator.farewell import Farewell
 from countersign.operator.glass import GlassWatch, glass_condition
 from countersign.operator.guards import CompiledGuards
+from countersign.operator.history_room import Room
+from countersign.operator.history_shown import Shown
 from countersign.operator.impact import ApiImpact
-from countersign.operator.keeping import KeptDeletions
+from countersign.operator.keeping import History, KeptDeletions
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lease import Lease
 from countersign.operator.lifecycle import Keeping, Lifecycle
@@ -105,7 +107,7 @@ def build_operator(settings: Settings) -> Operator:
         fields=lambda: {"strongerAccounts": strengths.sentences()},
     )
     holding = (outage, tampering, protection)  # tampering first: a guard that is put back belongs to the lockdown that stands
-    telling = (bulletin, *_change_requests(base), Drift(base.api, base.notices, base.metrics), *_messages(base, senders))
+    telling = (bulletin, *_change_requests(base, guards), Drift(base.api, base.notices, base.metrics), *_messages(base, senders))
     definitions = PackagedDefinitions(base.api, base.clock)
     return Operator(
         settings=settings,
@@ -158,10 +160,14 @@ class _Base:
 # ── a deletion waits for signatures ─────────────────────────────────────────────────────────────────────────────────────────────────
 
 
-def _change_requests(base: _Base) -> tuple[Reconciler, ...]:
+def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, ...]:
     settings = base.settings
     objects = KeptObjects(base.api, base.watches, namespace=settings.namespace, wake=base.woken.set)
-    kept = KeptDeletions(base.api, base.clock, base.live, base.statuses, objects)
+    shown = Shown(base.api, base.clock, base.watches, objects, site=lambda: guards.site, wake=base.woken.set, keeps=settings.history)
+    room = Room(base.api, base.clock, base.watches, objects, namespace=settings.namespace, size=settings.history_mib * 2**20)
+    base.watches.follow(room.path, room.hear, metadata=True)
+    history = History(settings.history, settings.history_secrets, shown.follows, room.erase)
+    kept = KeptDeletions(base.api, base.clock, base.live, base.statuses, objects, history)
     lifecycle = Lifecycle(
         base.api,
         base.clock,
@@ -175,7 +181,7 @@ def _change_requests(base: _Base) -> tuple[Reconciler, ...]:
     for kind in SETTINGS:
         base.watches.follow(path_of(kind.resource), lifecycle.observe)
     base.watches.follow(path_of("namespaces"), lifecycle.observe_namespace)
-    return lifecycle, kept
+    return lifecycle, shown, kept, room
 
 
 def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...]:

@@ -72,6 +72,9 @@ class Settings:
     policy_jail: bool
     lockdown_after_tampering: bool
     glass_ahead: timedelta
+    history: bool
+    history_secrets: bool
+    history_mib: int
     notifications: Path
     replica: str
     log_level: str
@@ -138,6 +141,9 @@ def read(environment: Mapping[str, str], *, listen: str) -> Settings:
         "policy_jail": value("POLICY_JAIL", "false", _switch),
         "lockdown_after_tampering": value("LOCKDOWN_AFTER_TAMPERING", "false", _switch),
         "glass_ahead": value("GLASS_AHEAD", "5m", _positive),
+        "history": value("HISTORY", "true", _switch),
+        "history_secrets": value("HISTORY_SECRETS", "true", _switch),
+        "history_mib": value("HISTORY_MIB", "128", _count),
         "notifications": value("NOTIFICATIONS", "/etc/countersign/notifications", Path),
         "replica": value("REPLICA", environment.get("HOSTNAME") or "local", str),
         "log_level": value("LOG_LEVEL", "info", _level),

@@ -4,7 +4,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import uvloop
 
@@ -35,6 +35,7 @@ from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
 from countersign.webhook.parsers import WireParsers
 from countersign.webhook.pipeline import AtTheDoor, Outside, Review
+from countersign.webhook.recorder import Recorder
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 
 
@@ -48,6 +49,7 @@ class Webhook:
     reach: ApiServerProbe
     metrics: PrometheusMetrics
     review: Review
+    history: Recorder | None
     authorizer: Mapping[str, tuple[Counters, Answer]]
 
 
@@ -94,13 +96,18 @@ def build_webhook(settings: Settings) -> Webhook:
     )
     requests = ApiRequests(api, lambda: log.position)
     opening = Opening(requests, ttl=settings.request_ttl, bounds=Bounds(settings.max_open_requests), remember=settings.stale_after)
+    recorder = Recorder(api, state, clock, metrics.registry, namespace=settings.namespace, judge=judge, contents=settings.history_secrets)
+    history = recorder if settings.history else None
     return Webhook(
         api=api,
         watches=watches,
         certificate=certificate,
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
-        review=Review(outside, judge, opening, Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)))),
+        review=Review(
+            replace(outside, history=history), judge, opening, Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)))
+        ),
+        history=history,
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
     )
 
@@ -127,6 +134,7 @@ async def _serve(settings: Settings) -> int:
         parts.metrics,
         ready=[parts.certificate.ready, parts.reach.ready],
         others={DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)), **parts.authorizer},
+        history=parts.history,
         callers=frozenset(settings.client_names),
     )
     web = Server(app, parts.certificate.context, drain=settings.drain.total_seconds())
@@ -149,4 +157,6 @@ async def _serve(settings: Settings) -> int:
         for task in background:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
+        if parts.history:
+            await parts.history.finish()
         await parts.api.close()

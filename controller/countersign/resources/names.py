@@ -45,6 +45,9 @@ ANNOTATION_UNUSED: Final = f"{GROUP}/unused"
 OWN_WORK: Final = "own-work-"
 """Begins the name of a record that nobody has signed for. The UID of its claim follows."""
 
+LABEL_HISTORY: Final = f"{GROUP}/history"
+"""On each kept change (history/entry.py)."""
+
 EXTRA_QUESTION: Final = f"{GROUP}/question"
 """In the extra fields of our own access reviews. It shows that the operator only asks, and that no agent tries the access."""
 

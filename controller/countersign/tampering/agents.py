@@ -8,7 +8,8 @@ FlowSchema can delay or drop requests before authorization: the operator's repai
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.cel import every, literal, literals, negated, some
+from countersign.history.entry import store_of
+from countersign.kube.cel import every, literals, negated, some
 from countersign.policies.matching import optional_name
 from countersign.policies.objects import (
     NAMESPACES,
@@ -20,6 +21,7 @@ from countersign.policies.objects import (
     agents_spec,
     condition,
     constraints,
+    in_namespaces,
     policy,
     refusal,
     resource_in,
@@ -105,13 +107,15 @@ def _aggregated(tree: str) -> str:
 
 
 def _inside(site: Site, shards: Sequence[Shard]) -> list[Guard]:
+    ours = [site.namespace, store_of(site.namespace)]
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(
-            Rule("*", ["*/*"], ["*"], "Namespaced"), Rule("", NAMESPACES, ["CREATE", "UPDATE", "DELETE"]), namespace=site.namespace
-        ),
+        "matchConstraints": {
+            **constraints(Rule("*", ["*/*"], ["*"], "Namespaced"), Rule("", NAMESPACES, ["CREATE", "UPDATE", "DELETE"])),
+            "namespaceSelector": in_namespaces(ours),
+        },
         # For a Namespace, the API server puts the object's own name here.
-        "matchConditions": [condition("in-our-namespace", f'request.?namespace.orValue("") == {literal(site.namespace)}')],
+        "matchConditions": [condition("in-our-namespace", f'request.?namespace.orValue("") in {literals(ours)}')],
         "variables": agent_variables(shards),
         "validations": [refusal("!variables.agent", f"Agents write nothing in Countersign's own namespace, nor to it: {_ASK}")],
     }

@@ -11,9 +11,11 @@ weak at the same tick (docs/performance.md, the tamper race). A policy in a file
 
 from typing import Final
 
+from countersign.history.entry import NAME as HISTORY
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.owner import OWNER
 from countersign.policies.data import GAINS_OWNER
+from countersign.policies.history import leads_to_us
 from countersign.policies.matching import USERNAME, optional_name
 from countersign.policies.objects import (
     CONFIGURATION,
@@ -48,12 +50,12 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
     collected = every(operation("DELETE"), f"{USERNAME} in {literals(GARBAGE_COLLECTORS)}")
     served = resource_in(["apiservices"])
     flows = resource_in(["flowschemas", "prioritylevelconfigurations"])
-    written = every(webhook, operation("CREATE", "UPDATE"))
+    written = every(webhook, operation("CREATE", "UPDATE"), f"{name} == {literal(CONFIGURATION)}")
     by_server = f'{USERNAME} == "system:apiserver"'  # registers the API of each CRD
     home = resource_in(["namespaces"])
     ours = some(
         every(home, f"{name} == {literal(site.namespace)}"),
-        every(webhook, f"{name} == {literal(CONFIGURATION)}"),
+        every(webhook, f"{name} in {literals((CONFIGURATION, HISTORY))}"),
         every(definition, f"{name}.endsWith({literal('.' + GROUP)})"),
         every(served, f"{name}.endsWith({literal('.' + GROUP)})"),
         every(role, f"{name} == {literal(OWNER)}"),
@@ -108,6 +110,10 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
             refusal(
                 some(negated(home), collected, _goes_with_all(), negated(_is_installed(site))),
                 f"Countersign's guards would stay without its namespace, and Helm could no longer uninstall them. First: helm uninstall countersign --namespace {site.namespace}",
+            ),
+            refusal(
+                some(negated(every(webhook, operation("CREATE", "UPDATE"), f"{name} == {literal(HISTORY)}")), leads_to_us(site)),
+                NOT_AS_WRITTEN,
             ),
             *(refusal(some(negated(written), demand), NOT_AS_WRITTEN) for demand in as_written(configuration)),
         ],

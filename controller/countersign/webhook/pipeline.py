@@ -52,6 +52,7 @@ from countersign.webhook.door import Door, by_rule, refused_at_once
 from countersign.webhook.evaluate import Judge, Judged, Parsers, is_forbidden, must_be_kept, needs_count, question
 from countersign.webhook.just_signed import JustSigned
 from countersign.webhook.open_change_request import Opening, required_signatures
+from countersign.webhook.recorder import Recorder
 
 
 class Metrics(Protocol):
@@ -88,6 +89,7 @@ class Outside:
     log: DecisionLog
     metrics: Metrics
     parsers: Parsers
+    history: Recorder | None = None
 
 
 class Review:
@@ -196,7 +198,7 @@ class Review:
                         )
                     if judged.verdict.reason in _ALTHOUGH_HELD and (dropping := await self._dropping(request, judged, deadline)):
                         return dropping
-                    if look.disks and must_be_kept(judged):
+                    if must_be_kept(judged) and (look.disks or not await self._is_in_history(request, judged, deadline)):
                         return _not_kept(request, judged, judged.verdict, look.disks)
                     allowed = with_context(request, judged.facts.snapshot, judged.verdict, judged.findings.warnings)
                     return saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {}) if allowed.reason is Reason.AUDIT else allowed
@@ -208,6 +210,10 @@ class Review:
                 case Permit():
                     raise UnableError("an allow without a live look")
         raise UnableError("other requests are changing the same change request at this moment.")
+
+    async def _is_in_history(self, request: Request, judged: Judged, deadline: float) -> bool:
+        history = self._outside.history
+        return history is None or await history.keep_signed(request, judged.verdict.request, self._left(deadline, _LOOK_SECONDS))
 
     def _may_be_signed(self, verdict: Withhold) -> bool:
         return verdict.reason is Reason.PENDING and verdict.request is not None and verdict.request.meta.name in self._just_signed

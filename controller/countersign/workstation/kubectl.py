@@ -73,6 +73,9 @@ class Cluster(Protocol):
     def create(self, documents: Sequence[JsonObject]) -> Collection[str]:
         """Creates what can be created, with one kubectl. Returns that as KIND.GROUP/NAME; nothing says why the rest failed."""
 
+    def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+        """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the document nor the answer."""
+
     def text(self, *arguments: str) -> str:
         """What `kubectl ARGUMENTS` prints."""
 
@@ -119,6 +122,10 @@ class Kubectl:
         except KubectlError as error:
             printed = error.printed
         return printed.split()
+
+    def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+        body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
+        return _parsed(self._done((verb, f"--raw={path}", *body), json.dumps(document) if document else "")[0])
 
     def text(self, *arguments: str) -> str:
         return self._done(arguments)[0]

@@ -13,6 +13,7 @@ from typing import TypeAlias
 
 from countersign.decision.identify import Actor, Agent
 from countersign.escalation.posture.bypasses import BYPASSES, OURS, Denied, Ground
+from countersign.history.entry import store_of
 from countersign.kube.cel import every, literal, literals, negated, some
 
 
@@ -93,7 +94,7 @@ def _is_about(resource: str) -> str:
 
 
 def _namespaces(denied: Denied, our_namespace: str) -> tuple[str, ...]:
-    return tuple(our_namespace if namespace == OURS else namespace for namespace in denied.namespaces)
+    return tuple(each for name in denied.namespaces for each in ((our_namespace, store_of(our_namespace)) if name == OURS else (name,)))
 
 
 def _sentence(lets: str, namespaces: tuple[str, ...]) -> str:
