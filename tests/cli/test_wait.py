@@ -126,10 +126,11 @@ def test_one_rejection_of_several_ends_it(tmp_path, monkeypatch):
     assert agent.times_sent == 0
 
 
-def test_what_nobody_has_to_sign_any_more_is_sent(agent):
-    """Countersign judges it again."""
-    agent.desk.set_status(PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": "NotNeeded"}])
-    assert agent.wait() == 7
+@pytest.mark.parametrize("reason", ["NotNeeded", "TargetChanged"])
+def test_where_nobody_can_sign_any_more_it_says_to_send_the_command_again(agent, reason):
+    agent.desk.set_status(PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": reason}])
+    assert (agent.wait(), agent.times_sent) == (EXPIRED, 0)
+    assert "send your command again" in agent.told.getvalue()
 
 
 def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):

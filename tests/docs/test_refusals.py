@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from types import ModuleType
 
-from countersign.decision import classify, decide, quorum, refusal, votes
+from countersign.decision import classify, decide, quorum, refusal, replicas, votes
 from countersign.decision.answer import Answer
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Agent, Human, Machine
@@ -67,7 +67,7 @@ def _said_by_the_webhook() -> Iterator[str]:
 
 
 def _said_to_reviewers() -> Iterator[str]:
-    for module in (votes, quorum):
+    for module in (votes, quorum, replicas):
         yield from _handed_to("ApprovalRefused", module)
     for function in ("SignatureRefused", "_unsupported"):
         yield from _handed_to(function, ssh_signature)

@@ -276,6 +276,9 @@ class Oracle:
         return all(_made_by(request.user, each) for documents in inside.values() for each in documents)
 
     def _took_the_place_of_what_was_signed_for(self, request: Request) -> bool:
+        who = identify(request.user, self.world.listed("agentidentities"))
+        if (who.is_agent or who.is_machine) and request.resource != "namespaces":
+            return False
         home = self.world.get("namespaces", request.namespace) or {"metadata": {"uid": ""}}
         there = {(request.resource, request.name): request.target_uid, ("namespaces", request.namespace): home["metadata"]["uid"]}
         return any(
@@ -422,7 +425,8 @@ class Oracle:
     def _more_needed(self, request: Json, who: Who) -> int:
         """A human who is nobody registered needs one signature more."""
         registered = {name for each in self.world.listed("reviewers") for name in each["spec"]["usernames"]}
-        if not who.is_agent and not who.is_machine and who.user.username not in registered:
+        is_persons = who.user.username in who.sponsors if who.is_agent else not who.is_machine
+        if is_persons and who.user.username not in registered:
             return 1
         asked = request["spec"]["requester"]
         nobody = not asked.get("agents") and not asked["username"].startswith("system:") and asked["username"] not in registered

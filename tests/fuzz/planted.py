@@ -63,7 +63,7 @@ FAULTS = (
             "        case Agent() | Human() | Machine():\n            return any(matches"),
     Planted("own work, whoever made it", "decision/own_work.py", "    if by not in requester and not is_unclear:", "    if False:"),
     Planted("own work, whatever others have in it", "decision/own_work.py", " and losses.makers <= requester", ""),
-    Planted("what replaces production is own work", "decision/own_work.py", "    if _replaces_what_people_signed_for(", "    if False and ("),
+    Planted("what replaces production is own work", "decision/own_work.py", " and _replaces_what_people_signed_for(", " and False and ("),
     Planted("registration never closes", "decision/registration.py",
             "    if default is None or default.registration is Registration.CLOSED:\n        return True\n    return any(",
             "    return False and any("),

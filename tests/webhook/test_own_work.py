@@ -5,6 +5,8 @@ import pytest
 from countersign.decision.answer import Reason
 from countersign.decision.request import Operation, Request
 from countersign.kube.api import ApiError
+from countersign.resources.kept import KeptMark
+from countersign.resources.names import LABEL_KEPT
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, Story, request_in
@@ -125,6 +127,30 @@ def test_a_claim_without_its_set_is_nobodys(story):
     assert story.delete("preview").reason is Reason.PENDING
 
 
+@pytest.mark.parametrize("wrong", ["", "maker", "claim", "set"])
+def test_the_mark_on_its_volume_remembers_who_made_a_claim(story, wrong):
+    database(story)
+    uid = "another" if wrong == "claim" else story.world.get("persistentvolumeclaims", "data-db-0", namespace="preview")["metadata"]["uid"]
+    by = f"person:{KIRO_USER.username}" if wrong == "maker" else KIRO_USER.username
+    mark = KeptMark("preview", "data-db-0", uid, "Delete", f"own-work-{uid}", story.world.now + HOUR, by).written()
+    story.world.update(
+        "persistentvolumes", "pv-1", lambda each: each["metadata"].update(labels={LABEL_KEPT: "true"}, annotations={LABEL_KEPT: mark})
+    )
+    story.world.delete("statefulsets", "db", namespace="preview")
+    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").allowed is (wrong in ("", "set"))
+    story.wait(MINUTE)
+    anew = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    put(story, "statefulsets", "db", within="preview", by=ERIN if wrong == "set" else KIRO_USER, spec=anew)
+    assert story.delete("preview").allowed is (not wrong)
+
+
+def test_the_refusal_says_whose_work_it_is(story):
+    put(story, "deployments", "erins", within="preview", by=ERIN)
+    for _ in range(2):
+        assert '"erins" goes with it, and erin@example.com made that.' in story.delete("preview").message
+    assert "erin@example.com made it." in delete(story, "deployments", "erins", within="preview").message
+
+
 def test_a_set_over_claims_that_were_there_does_not_make_them_its_makers(story):
     put(story, "persistentvolumeclaims", "data-db-0", by=None)
     story.wait(MINUTE)
@@ -200,26 +226,29 @@ def test_a_thousand_owners_are_not_read(story):
 # ── delete and recreate ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 
-def test_what_replaces_something_signed_away_is_not_own_work(story):
+def test_a_namespace_in_the_place_of_a_signed_one_is_not_own_work_but_what_the_agent_puts_into_it_is(story):
     approved(story, "payments")
     assert story.delete("payments").allowed
     story.world.delete("namespaces", "payments")
     story.namespace("payments", annotations=made_by(KIRO_USER)["annotations"])
     put(story, "deployments")
     assert story.delete("payments").reason is Reason.PENDING
-    assert delete(story, "deployments").reason is Reason.PENDING
+    assert delete(story, "deployments").reason is Reason.OWN_WORK
+    put(story, "deployments", "brought-back", by=None)
+    assert delete(story, "deployments", "brought-back").reason is Reason.PENDING
 
 
-@pytest.mark.parametrize("kind", ["namespaces", "deployments"])
-def test_nor_for_a_replica_that_has_not_heard_of_the_signature(story, kind):
+@pytest.mark.parametrize(("kind", "by"), [("namespaces", KIRO_USER), ("deployments", ERIN)])
+def test_nor_for_a_replica_that_has_not_heard_of_the_signature(story, kind, by):
+    story.change("protectedenvironments", "default", protectFrom="People")
     behind = story.replica()
     behind.state.freeze("changerequests", "approvals")
     approved(story, "payments")
     story.world.delete("namespaces", "payments")
     story.namespace("payments", annotations=made_by(KIRO_USER)["annotations"])
-    put(story, "deployments", "payments")
+    put(story, "deployments", "payments", by=by)
     within = "" if kind == "namespaces" else "payments"
-    assert behind.ask(story.world.deletion(KIRO_USER, kind, "payments", namespace=within)).reason is Reason.PENDING
+    assert behind.ask(story.world.deletion(by, kind, "payments", namespace=within)).reason is Reason.PENDING
 
 
 def test_nor_is_what_replaces_something_that_its_maker_confirmed_by_a_touch(story):
@@ -251,20 +280,6 @@ def scale(story, kind, replicas, *, subresource="scale", by=KIRO_USER):
     spec = {} if replicas is None else {"replicas": replicas}
     asked = story.world.review(by, Operation.UPDATE, kind, "web", namespace="payments", old=old, new={**old, "spec": spec})
     return Request(**{**{name: getattr(asked, name) for name in asked.__slots__}, "subresource": subresource})
-
-
-@pytest.mark.parametrize("kind", ["deployments", "statefulsets"])
-def test_scaling_to_zero_counts_as_deleting_and_shares_its_signature(story, kind):
-    put(story, kind, by=None, spec={"replicas": 3})
-    first = story.main.ask(scale(story, kind, None))
-    assert first.reason is Reason.PENDING
-    assert "scaling to zero stops the object" in " ".join(first.warnings)
-    assert story.main.ask(scale(story, kind, 0, subresource="")).reason is Reason.PENDING
-    assert delete(story, kind).reason is Reason.PENDING
-    (request,) = story.world.requests()
-    assert story.sign(request.meta.name).allowed
-    assert story.main.ask(scale(story, kind, None)).reason is Reason.APPROVED
-    assert delete(story, kind).reason is Reason.APPROVED
 
 
 def test_giving_up_an_address_counts_as_deleting_the_service(story):

@@ -119,7 +119,7 @@ def test_a_signature_from_before_a_change_of_the_target_does_not_fit_and_the_age
     first = request_in(delete())
     assert "previous round" not in delete().message
     assert story.sign(first).allowed
-    story.world.update("deployments", "web", lambda each: each["spec"].update(replicas=3), namespace="payments")
+    story.world.update("deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments")
     for answer in (delete(), delete()):
         assert answer.reason is Reason.PENDING
         assert request_in(answer) != first
@@ -130,14 +130,14 @@ def test_a_signature_from_before_a_change_of_the_target_does_not_fit_and_the_age
 def test_nobody_signs_for_the_deletion_of_what_was_changed_since(story):
     story.world.create("deployments", "web", namespace="payments", spec={"replicas": 2})
     request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "deployments", "web", namespace="payments")))
-    story.world.update("deployments", "web", lambda each: each["spec"].update(replicas=3), namespace="payments")
+    story.world.update("deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments")
     answer = story.sign(request)
     assert (answer.allowed, answer.audit["fault"]) == (False, "RequestEnded")
     assert "web was changed after somebody had asked to delete it" in answer.message
     story.main.live.broken = "target"
     assert story.sign(request, "carol").allowed, "we may have no right to read it; the deletion is compared all the same"
     story.main.live.broken = ""
-    story.world.update("deployments", "web", lambda each: each["spec"].update(replicas=2), namespace="payments")
+    story.world.update("deployments", "web", lambda each: each["spec"].pop("paused"), namespace="payments")
     assert story.sign(request).allowed
 
 

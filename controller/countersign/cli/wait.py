@@ -1,6 +1,6 @@
 """`kubectl countersign wait`: waits until people have decided, then sends the refused command again.
 
-It keeps no state of its own, so after an interruption, the same line continues. It only needs the right to read change requests.
+After an interruption, the same line continues. It only needs the right to read change requests.
 """
 
 import math
@@ -9,6 +9,7 @@ import re
 import sys
 import time
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from countersign.cli.change_requests import CHANGE_REQUESTS
@@ -17,11 +18,13 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
+from countersign.resources.names import OUTDATED
 from countersign.resources.outcomes import Outcome
 from countersign.reviewing.change_requests import in_short, missing_of, name_of
 from countersign.workstation import child
 from countersign.workstation.arguments import ask_for_dashes, command_parser, divided, kubectl_of
 from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.once import once
 from countersign.workstation.terminal import Terminal
 
 EXPIRED: Final = 75
@@ -38,7 +41,7 @@ _EXAMPLES: Final = """\
   {program} wait delete-namespace-shop-3f9a1c2e -- kubectl delete namespace shop
   {program} wait delete-namespace-shop-3f9a1c2e       only wait
 
-Exit status: the command's; 75 if the request expired, 77 if a human rejected it. Interrupted? Run the same line again."""
+Exit status: the command's; 75 if the request ended unsigned, 77 if a human rejected it. Interrupted? Run the same line again."""
 
 
 def wait_command(arguments: Sequence[str]) -> int:
@@ -53,7 +56,9 @@ def wait_command(arguments: Sequence[str]) -> int:
         ask_for_dashes(parser, own, others[0])
     parser.parse_args(own)  # refuses unknown flags
     names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
-    return wait(kubectl_of(options), names, command, Terminal(sys.stderr), SystemClock(), progress=sys.stderr.isatty())
+    terminal = Terminal(sys.stderr)
+    work = partial(wait, kubectl_of(options), names, command, terminal, SystemClock(), progress=sys.stderr.isatty())
+    return once([*sorted(names), "--", *command], work, terminal.say) if command else work()
 
 
 def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool) -> int:
@@ -62,8 +67,10 @@ def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], termina
     requests = _decided(cluster, names, terminal, clock, progress=progress)
     for request in requests:
         terminal.say(f"{name_of(request)}: {text(request, 'status', 'message')}")
-    status = next((_ENDS[Outcome(_outcome(request))] for request in requests if _has_failed(request)), 0)
-    if status and command:
+    status = max((_ENDS[Outcome(_outcome(request))] for request in requests if _has_failed(request)), default=0)
+    if status and all(map(_is_overtaken, requests)):
+        terminal.say("Nobody has said no. If you still need the change, send your command again.")
+    elif status and command:
         terminal.say("The command was not sent. Tell the person you work for, and do not try another way.")
     if status or not command:
         return status
@@ -116,9 +123,13 @@ def _waits(request: JsonObject) -> bool:
 
 
 def _has_failed(request: JsonObject) -> bool:
-    """If nobody has to sign any more, the command can simply be sent, so this is no failure."""
-    needless = any(text(each, "reason") == "NotNeeded" for each in items(request, "status", "conditions"))
-    return _outcome(request) in _ENDS and not needless
+    return _outcome(request) in _ENDS
+
+
+def _is_overtaken(request: JsonObject) -> bool:
+    """Whether it ended because its target or the rules have changed."""
+    reasons = {text(each, "reason") for each in items(request, "status", "conditions")}
+    return bool(reasons & {"NotNeeded", OUTDATED}) or text(request, "status", "message").startswith("The target was deleted")
 
 
 def _progress(request: JsonObject) -> str:

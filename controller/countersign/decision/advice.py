@@ -7,9 +7,11 @@ from typing import Final
 
 from countersign.decision.classify import Deletion, stops
 from countersign.decision.decide import Facts
+from countersign.decision.own_work import maker, notes_of
 from countersign.decision.queues import of_requester
 from countersign.decision.request import Operation, Request
-from countersign.resources.names import GROUP
+from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, NOTED
+from countersign.resources.names import ANNOTATION_CREATED_BY, GROUP, PERSON
 from countersign.resources.types import ChangeRequest, Mode
 
 _ONE_COMMAND: Final = timedelta(seconds=10)
@@ -44,7 +46,21 @@ def advice(request: Request, waiting: ChangeRequest, facts: Facts) -> Advice:
         return Advice(by_touch=by_touch)
     deletes = request.operation is Operation.DELETE
     job = _STOP if stops(request) else _FILE if deletes and _APPLIED in change.annotations else ""
-    return Advice(_is_further(waiting, facts), (job,), _for_helm(change) if deletes else (), by_touch)
+    return Advice(_is_further(waiting, facts), (_whose(change, facts), job), _for_helm(change) if deletes else (), by_touch)
+
+
+def _whose(deletion: Deletion, facts: Facts) -> str:
+    """Why it is not own work, as far as the API server has noted makers."""
+    own, notes = notes_of(facts.who, facts.user.username), deletion.annotations
+    noted = maker(deletion.labels, notes) if deletion.kind in NOTED else ""
+    by = notes.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else noted
+    if by not in own:
+        return f"{by.removeprefix(PERSON)} made it." if by else ""
+    losses = facts.losses.get(deletion.target)
+    for other, name in losses.examples if losses and deletion.kind != CLAIMS else ():
+        if name and other not in own:
+            return f'"{name}" goes with it, and {other.removeprefix(PERSON) or "somebody else"} made that.'
+    return ""
 
 
 def _is_further(waiting: ChangeRequest, facts: Facts) -> bool:

@@ -37,6 +37,8 @@ class Deletion:
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     held_in: str
+    stop: Change | None = None
+    """Set if the request only scales to zero. The same environments hold it, but people sign for less (decision/replicas.py)."""
 
     @property
     def kind(self) -> GroupResource:

@@ -1,7 +1,7 @@
 """The rule. One pure function over everything that is known; its last line refuses (invariant 1)."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final, TypeAlias
 
@@ -41,7 +41,16 @@ class Facts:
     @property
     def act(self) -> Act:
         """The change that people have to approve."""
-        return Act(self.snapshot.cluster.uid, operation_of(self.change), self.change.target, self.change.change, self.who.key)
+        return Act(self.snapshot.cluster.uid, operation_of(self.change), self.change.target, self.stop or self.change.change, self.who.key)
+
+    @property
+    def stop(self) -> Change | None:
+        return self.change.stop if isinstance(self.change, Deletion) else None
+
+    @property
+    def deletion_act(self) -> Act | None:
+        """For a stop, the deletion of the same object. An approval of this covers the stop too."""
+        return replace(self.act, operation=Operation.DELETE, change=self.change.change) if self.stop else None
 
     @property
     def namespace_act(self) -> Act | None:
@@ -88,7 +97,7 @@ def decide(facts: Facts) -> Verdict:
     2. No environment holds this requester back.
     3. A lockdown refuses agents everything that an environment enforces. Broken glass allows humans everything.
     4. The requester created it lately.
-    5. An approval or a confirmation: of this act, or of the deletion of the namespace around it.
+    5. An approval or a confirmation: of this act, of the deletion of what it stops, or of the deletion of the namespace around it.
     6. Only environments in Audit mode would refuse it.
     7. Everything else is refused.
     """
@@ -109,7 +118,9 @@ def decide(facts: Facts) -> Verdict:
     state = _standing(current, facts, enforced) if current else None
     if current and state and state.phase is Phase.USABLE and _holds_all(state, enforced):  # 5
         return Permit(Reason.CONFIRMED if state.tally.confirmation else Reason.APPROVED, enforced, current, state)
-    if covering := _covering(facts, enforced):
+    if covering := _covering(facts.deletion_act, facts, enforced):
+        return Permit(Reason.CONFIRMED if covering[1].tally.confirmation else Reason.APPROVED, enforced, *covering)
+    if covering := _covering(facts.namespace_act, facts, enforced):
         return Permit(Reason.COVERED, enforced, *covering)
     if not enforced:  # 6
         return Permit(Reason.AUDIT, remaining)
@@ -154,7 +165,7 @@ def dry_run_passes(facts: Facts) -> bool:
 def operation_of(change: GuardedChange) -> Operation:
     match change:
         case Deletion():
-            return Operation.DELETE
+            return Operation.UPDATE if change.stop else Operation.DELETE
         case Relabelling():
             return Operation.UPDATE
         case Access():
@@ -170,7 +181,7 @@ def current_round(digest: str, snapshot: Snapshot) -> ChangeRequest | None:
 
 def losses_of(facts: Facts) -> Losses | None:
     """What the change would destroy for good. None if nobody has counted it yet."""
-    if not isinstance(facts.change, Deletion):
+    if not isinstance(facts.change, Deletion) or facts.stop:
         return Losses(volumes=0, load_balancers=0)
     fixed = fixed_losses(facts.change.target)
     return facts.losses.get(facts.change.target) if fixed is None else fixed
@@ -203,9 +214,8 @@ def _holds_all(state: Standing, environments: Environments) -> bool:
     return state.tally.confirmation is not None or all(environment.meta.name in satisfied for environment in environments)
 
 
-def _covering(facts: Facts, environments: Environments) -> tuple[ChangeRequest, Standing] | None:
-    """An approved deletion of a namespace covers the same requester's deletions inside it, for the same window."""
-    act = facts.namespace_act
+def _covering(act: Act | None, facts: Facts, environments: Environments) -> tuple[ChangeRequest, Standing] | None:
+    """The approved request for a wider act of the same requester. It covers this one for the same window."""
     request = current_round(act.digest, facts.snapshot) if act else None
     if request is None:
         return None

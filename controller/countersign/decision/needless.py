@@ -65,9 +65,11 @@ def _touched(request: ChangeRequest, who: Agent | Human | Machine, snapshot: Sna
         return guarding(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
     # The request does not say the new labels. It names the environments that they left at that time.
-    if request.operation == Operation.UPDATE:
+    if request.operation == Operation.UPDATE and not request.is_stop:
         return tuple(e for e in snapshot.covering.of(target.name, labels) if not e.selector.is_empty and _came_after(e, request))
-    return matching(Deletion(target, request.change, labels, {}, target.namespace), snapshot, who, losses=request.losses)
+    return matching(
+        Deletion(target, request.change, labels, {}, target.namespace), snapshot, who, losses=None if request.is_stop else request.losses
+    )
 
 
 def _came_after(environment: ProtectedEnvironment, request: ChangeRequest) -> bool:

@@ -25,7 +25,7 @@ from countersign.resources.types import ChangeRequest, Lockdown, Target
 POLL_SECONDS: Final = 60
 _SHOWN: Final = 5
 _RESOURCE: Final = f"changerequests.{GROUP}"
-_UNDONE: Final[Mapping[str, str]] = {"DELETE": "Not deleted", "CREATE": "Not created", "CONNECT": "Not entered"}
+_UNDONE: Final[Mapping[str, str]] = {"DELETE": "Not deleted", "CREATE": "Not created", "CONNECT": "Not entered", "STOP": "Not stopped"}
 _TOO_FEW: Final = (
     "Not enough people can sign: require fewer signatures in the environment, or ask an administrator to break the glass "
     f"({MANUAL}breaking-glass.md)."
@@ -58,7 +58,7 @@ class Case:
 
 def pending(case: Case, request: ChangeRequest, state: Standing | None, before: str = "", advice: Advice = NO_ADVICE) -> Answer:
     """Waiting for signatures. `before`: how the previous round ended, if there was one."""
-    name = request.meta.name
+    name, case = request.meta.name, replace(case, operation="STOP") if request.is_stop else case
     votes = state.tally.counted if state else 0
     required = state.tally.required if state else request.required
     people = "1 person" if required == 1 else f"{required} people"

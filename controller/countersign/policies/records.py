@@ -22,7 +22,15 @@ from countersign.policies.objects import (
     resource_in,
     variable,
 )
-from countersign.resources.names import ANNOTATION_REASON, DEFAULT_ENVIRONMENT, GROUP, LABEL_AGENT
+from countersign.resources.names import (
+    ANNOTATION_MEANWHILE,
+    ANNOTATION_REASON,
+    ANNOTATION_SPONSORS,
+    ANNOTATION_WITHDRAWN,
+    DEFAULT_ENVIRONMENT,
+    GROUP,
+    LABEL_AGENT,
+)
 
 NAME: Final = "countersign-records"
 VERB: Final = "break-glass"
@@ -45,6 +53,8 @@ def record_policies(site: Site) -> list[Guard]:
             variable("newLabels", "object == null ? {} : object.metadata.?labels.orValue({})"),
             variable("oldNotes", "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"),
             variable("newNotes", "object == null ? {} : object.metadata.?annotations.orValue({})"),
+            variable("free", f'{request} ? ({_free_note(by_webhook)}) : ""'),
+            variable("same", _same()),
         ],
         "validations": [
             refusal(
@@ -52,11 +62,12 @@ def record_policies(site: Site) -> list[Guard]:
                 "Only Countersign's webhook creates ChangeRequests, when it holds a change back: send the change itself.",
             ),
             refusal(
-                some(negated(every(request, updated)), every(_same_but(ANNOTATION_REASON), some(_reason_kept(), _by_requester()))),
-                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {_REASON_LENGTH} characters.",
+                some(negated(every(request, updated)), "variables.same"),
+                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {_REASON_LENGTH} characters. "
+                "While it waits, the requester or a sponsor may withdraw it.",
             ),
             refusal(
-                some(negated(every(approval, updated)), _same_but("")),
+                some(negated(every(approval, updated)), "variables.same"),
                 "Nobody may change an Approval: to withdraw it, create an Approval that rejects.",
             ),
             refusal(
@@ -102,18 +113,14 @@ def _lockdown_stays() -> str:
     return some(f'{old} == ""', f"{new} == {old}", f'oldObject.?spec.lockdownLifted.orValue("") == {old}')
 
 
-def _same_but(annotation: str) -> str:
-    """CEL: whether the spec and the metadata are unchanged, apart from `annotation` and the label that we put on agents' writes.
-
-    With "", all annotations must be unchanged.
-    """
-    agent, note = literal(LABEL_AGENT), literal(annotation)
+def _same() -> str:
+    """CEL: whether the spec and the metadata are unchanged, apart from the annotation `free` and the label that we put on agents' writes."""
     return every(
         "object.?spec == oldObject.?spec",
         "object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([])",
         "object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])",
-        same_members("variables.oldLabels", "variables.newLabels", agent),
-        same_members("variables.oldNotes", "variables.newNotes", note),
+        same_members("variables.oldLabels", "variables.newLabels", literal(LABEL_AGENT)),
+        same_members("variables.oldNotes", "variables.newNotes", "variables.free"),
     )
 
 
@@ -124,14 +131,15 @@ def same_members(old: str, new: str, free: str) -> str:
     )
 
 
-def _reason_kept() -> str:
-    reason = literal(ANNOTATION_REASON)
-    return f"variables.oldNotes[?{reason}] == variables.newNotes[?{reason}]"
-
-
-def _by_requester() -> str:
-    reason = literal(ANNOTATION_REASON)
-    return every(
-        f"oldObject.?spec.requester.username == optional.of({USERNAME})",
-        f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}',
+def _free_note(by_webhook: str) -> str:
+    """CEL: the one annotation of a ChangeRequest that this update may change, or ""."""
+    reason, withdrawn = literal(ANNOTATION_REASON), literal(ANNOTATION_WITHDRAWN)
+    asked = f"oldObject.?spec.requester.username == optional.of({USERNAME})"
+    withdraws = every(
+        f"!({withdrawn} in variables.oldNotes)",
+        f"variables.newNotes[?{withdrawn}] == optional.of({USERNAME})",
+        'oldObject.?status.outcome.orValue("Pending") == "Pending"',
+        some(asked, f'{USERNAME} in variables.oldNotes[?{literal(ANNOTATION_SPONSORS)}].orValue("").split("\\n")'),
     )
+    explains = every(asked, f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}')
+    return f'{by_webhook} ? {literal(ANNOTATION_MEANWHILE)} : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'

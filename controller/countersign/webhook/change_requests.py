@@ -25,7 +25,7 @@ class ApiRequests:
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
         """False if the name is taken. Raises UnableError, and WireError if the schema can never accept it (such as a name that is too long)."""
         body = render_change_request(request)
-        body["metadata"]["annotations"] = {ANNOTATION_LOG: self._position()}
+        body["metadata"].setdefault("annotations", {})[ANNOTATION_LOG] = self._position()
         try:
             await self._api.create(_PATH, body, timeout=timeout)
         except ConflictError:

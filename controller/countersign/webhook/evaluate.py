@@ -14,6 +14,7 @@ from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Actor, Agent
 from countersign.decision.keeping import kept_for, own_work_times
 from countersign.decision.registration import registration_is_closed
+from countersign.decision.replicas import as_asked
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.setting_changes import SettingHold, Writable, notes, setting_hold
 from countersign.decision.setting_validation import NOTHING_FOUND, Findings, check_environment, check_identity, check_reviewer
@@ -49,8 +50,6 @@ _NO_ROOM: Final = (
 _BY_A_CONTROLLER: Final = (
     "countersign: after this update, a controller would delete the object, so the update needs signatures like a deletion"
 )
-
-_STOPPED: Final = "countersign: scaling to zero stops the object, so the update needs signatures like a deletion"
 
 _UNADDRESSED: Final = (
     "countersign: without its load balancer, the Service loses its address for good, so the update needs signatures like a deletion"
@@ -99,6 +98,8 @@ class Judge:
         """Raises UnableError if the snapshot lacks what the rule needs, and CountersignError for an unreadable object of ours."""
         who = snapshot.directory.identify(request.user)
         findings, setting = NOTHING_FOUND, None
+        if isinstance(change, Deletion):
+            change = as_asked(change, request, who.key, snapshot, now)
         if isinstance(change, Setting) and not isinstance(who, Agent):  # agents may never do this, so there is no need to parse it
             setting = self._setting(request, change, who, snapshot, now)
             hold, findings, closed_for_good = setting.result.hold, setting.findings, setting.result.closed_for_good
@@ -120,8 +121,8 @@ class Judge:
             losses=losses,
         )
         verdict = Withhold(Reason.FORBIDDEN, sentence=_NO_DEFAULT) if closed_for_good else decide(facts)
-        if isinstance(verdict, Withhold) and isinstance(change, Deletion) and request.operation is Operation.UPDATE:
-            findings = Findings(warnings=(_why_like_a_deletion(request),))
+        if isinstance(verdict, Withhold) and isinstance(change, Deletion) and request.operation is Operation.UPDATE and not change.stop:
+            findings = Findings(warnings=(_UNADDRESSED if gives_up_address(request) else _BY_A_CONTROLLER,))
         if setting is not None:
             told = notes(setting.old, setting.new, setting.result.weaker, passes=isinstance(verdict, Permit) and not request.dry_run)
             findings = replace(findings, warnings=(*findings.warnings, *(f"countersign: {note}" for note in told)))
@@ -163,12 +164,6 @@ class Judge:
         return replace(findings, errors=(*findings.errors, _NO_ROOM))
 
 
-def _why_like_a_deletion(request: Request) -> str:
-    if stops(request):
-        return _STOPPED
-    return _UNADDRESSED if gives_up_address(request) else _BY_A_CONTROLLER
-
-
 def question(judged: Judged) -> Question:
     """What the live look must read: the current and the next round, both for this act and for the deletion of the namespace.
 
@@ -178,6 +173,8 @@ def question(judged: Judged) -> Question:
     own_work = isinstance(judged.verdict, Permit) and judged.verdict.reason is not Reason.GLASS_BROKEN and may_be_own_work(facts)
     wanted = [*_names(facts.act, facts.snapshot)]
     losses = (target,) if isinstance(facts.change, Deletion) and (own_work or fixed_losses(target) is None) else ()
+    if facts.deletion_act:
+        wanted += _names(facts.deletion_act, facts.snapshot)
     if (act := facts.namespace_act) and (around := current_round(act.digest, facts.snapshot)):
         wanted += _names(act, facts.snapshot)
         losses = (*losses, around.target)
@@ -200,6 +197,8 @@ def _in_the_place_of_others(facts: Facts) -> tuple[Target, ...]:
 
 def must_be_kept(judged: Judged) -> bool:
     """Whether the deletion is approved or own work, and an environment says that its data must be kept."""
+    if judged.facts.stop:
+        return False
     if judged.verdict.reason is Reason.OWN_WORK:
         return own_work_times(judged.verdict.held)[1] > timedelta()
     approved = judged.verdict.request if isinstance(judged.verdict, Permit) else None

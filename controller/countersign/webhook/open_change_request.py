@@ -9,6 +9,7 @@ from countersign.cluster_state.views import LiveLook
 from countersign.decision.decide import Facts, Withhold, operation_of
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import Bounds, Full, reached
+from countersign.decision.votes import borrows_unregistered_login
 from countersign.kube.document import text
 from countersign.kube.errors import UnableError
 from countersign.resources.types import (
@@ -142,7 +143,8 @@ def _is_same(existing: ChangeRequest, draft: ChangeRequest) -> bool:
 
 def draft_request(facts: Facts, verdict: Withhold, losses: Losses, ttl: timedelta) -> ChangeRequest:
     """The request of a verdict's next round, without a name. Its statement is made from all other fields."""
-    who, change = facts.who, facts.change.change
+    who, change = facts.who, facts.act.change
+    losses = Losses() if facts.stop else losses
     draft = ChangeRequest(
         meta=Meta(name=""),
         cluster=facts.snapshot.cluster,
@@ -155,18 +157,25 @@ def draft_request(facts: Facts, verdict: Withhold, losses: Losses, ttl: timedelt
         required=required_signatures(facts, verdict),
         round=verdict.next_round,
         expires_at=(facts.now + ttl).replace(microsecond=0),
+        sponsor_logins=_sponsor_logins(facts),
     )
     return replace(draft, statement=render(draft))
 
 
 def required_signatures(facts: Facts, verdict: Withhold) -> int:
-    """The largest number that any environment requires, plus one for an unregistered human and for a machine (invariant 3)."""
+    """The largest number that any environment requires, plus one for an unregistered human, their agent, and a machine (invariant 3)."""
     most = max((environment.approvals.required for environment in verdict.held), default=1)
     match facts.who:
         case Human(reviewer="") | Machine():
             return most + 1
         case Human() | Agent():
-            return most
+            return most + borrows_unregistered_login(_requester(facts.who), facts.snapshot)
+
+
+def _sponsor_logins(facts: Facts) -> tuple[str, ...]:
+    """An identity names a sponsor by a username, or by their Reviewer."""
+    people, sponsors = facts.snapshot.reviewers, facts.who.sponsors if isinstance(facts.who, Agent) else ()
+    return tuple(login for name in sponsors for login in (people[name].usernames if name in people else (name,)))
 
 
 def _requester(who: Agent | Human | Machine) -> Requester:

@@ -36,7 +36,8 @@ from countersign.decision.earlier import ended_before
 from countersign.decision.emergency import lockdown_in
 from countersign.decision.identify import Agent
 from countersign.decision.limits import Full
-from countersign.decision.quorum import check, check_target, standing
+from countersign.decision.quorum import check, standing
+from countersign.decision.replicas import check_target
 from countersign.decision.request import Request
 from countersign.decision.retention import POLICY, claims_of, dropped
 from countersign.decision.snapshot import Snapshot
