@@ -28,6 +28,7 @@ _COMMANDS: Final = {
     "kubeconfig": "countersign.cli.run:kubeconfig_command",
     "wait": "countersign.cli.wait:wait_command",
     "changes": "countersign.cli.changes:changes_command",
+    "withdraw": "countersign.cli.withdraw:withdraw_command",
     "undo": "countersign.cli.undo:undo_command",
     "discard": "countersign.cli.discard:discard_command",
     "log": "countersign.cli.log:log_command",
@@ -60,6 +61,7 @@ People who run agents:
   {program} run AGENT -- CMD   start a coding agent under its own identity, not under yours
   {program} kubeconfig AGENT   print a kubeconfig for an agent
   {program} wait NAME -- CMD   wait until people have signed, then send the refused command once
+  {program} withdraw NAME      end a change request that you or your agent no longer want
 
 Platform teams:
   {program} add                register a reviewer with their keys, or an agent with its account

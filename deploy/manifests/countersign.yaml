@@ -805,6 +805,9 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
+# Whose Ingress has caused the Service by which cert-manager answers a challenge.
+- {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
+- {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
 # Whether an agent may enter a pod.
 - apiGroups: [""]
   resources: [pods]

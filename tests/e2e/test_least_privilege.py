@@ -29,6 +29,10 @@ SELDOM = {
         ("list", "persistentvolumes."): "are they all kept, where many claims go",
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
         ("get", "pods."): "an agent enters one",
+        **{
+            ("get", f"{kind}.cert-manager.io"): "whose work"
+            for kind in ("certificates", "certificaterequests", "orders.acme", "challenges.acme")
+        },
         **{("get", f"{kind}.rbac.authorization.k8s.io"): "an agent binds one" for kind in ("roles", "clusterroles")},
         ("create", "subjectaccessreviews.authorization.k8s.io"): "an agent uses an account",
         **{("get", kind): "is the target there" for kind in (*RUNNING, *SHARED)},

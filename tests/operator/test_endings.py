@@ -177,8 +177,8 @@ def test_an_update_of_what_is_gone_is_over(story, operator, leaving):
 @pytest.mark.parametrize(
     ("plural", "before", "after", "outcome"),
     [
-        pytest.param("deployments", {"replicas": 3}, {"replicas": 0}, "Executed", id="scaled to zero"),
-        pytest.param("statefulsets", {"replicas": 3}, {"replicas": 0}, "Executed", id="scaled to zero, with claims"),
+        pytest.param("deployments", {"replicas": 3}, {"replicas": 0}, "Approved", id="scaled to zero"),
+        pytest.param("statefulsets", {"replicas": 3}, {"replicas": 0}, "Approved", id="scaled to zero, with claims"),
         pytest.param("deployments", {"replicas": 3}, {"replicas": 2}, "Approved", id="only made smaller"),
         pytest.param("deployments", {"replicas": 0}, {"replicas": 0}, "Approved", id="was at zero before"),
         pytest.param("services", {"type": "LoadBalancer"}, {"type": "ClusterIP"}, "Executed", id="without its address"),

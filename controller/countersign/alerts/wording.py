@@ -120,7 +120,7 @@ def _what(request: ChangeRequest) -> str:
     target = request.target
     kind = KINDS.get(target.kind)
     name = f"{target.namespace}/{target.name}" if target.namespace else target.name
-    return f"{request.operation.lower()} {kind.words if kind else target.resource} {name} on {request.cluster.name}"
+    return f"{'stop' if request.is_stop else request.operation.lower()} {kind.words if kind else target.resource} {name} on {request.cluster.name}"
 
 
 def _sentences(facts: Iterable[Fact]) -> list[str]:
@@ -129,7 +129,7 @@ def _sentences(facts: Iterable[Fact]) -> list[str]:
 
 def _deleted(request: ChangeRequest) -> str:
     """The signature for a deletion also covers scaling to zero, and giving up an address. The status does not say which was done."""
-    if request.target.kind in SCALED:
+    if request.target.kind in SCALED and request.change.replicas is None:
         return "Deleted or stopped"
     return "Deleted or without its address" if request.target.kind == SERVICES and request.losses.load_balancers else "Deleted"
 

@@ -12,8 +12,8 @@ from countersign.resources.names import GROUP
 from countersign.workstation.arguments import command_parser, kubectl_of
 
 _NAMES: Final = {
-    **dict.fromkeys(("show", "approve", "reject"), STILL_COUNT),
     **dict.fromkeys(("run", "autorun", "kubeconfig"), ("get", f"agentidentities.{GROUP}")),
+    **dict.fromkeys(("show", "approve", "reject", "withdraw"), STILL_COUNT),
 }
 """For each command that takes names, the kubectl arguments that list them."""
 _KEPT: Final = ("undo", "discard")

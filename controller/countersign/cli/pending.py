@@ -15,6 +15,7 @@ from countersign.reviewing.change_requests import (
     can_confirm,
     can_sign,
     deletes,
+    is_stop,
     latest_rounds,
     name_of,
     reviewer_of,
@@ -128,7 +129,7 @@ def _table(requests: Sequence[JsonObject], terminal: Terminal, now: datetime) ->
 
 def _row(request: JsonObject, now: datetime) -> Sequence[Part]:
     fate = fate_of(request, now) or Fate()
-    use = use_in_a_word(request) if deletes(request) else "-"
+    use = use_in_a_word(request) if deletes(request) or is_stop(request) else "-"
     return (
         name_of(request),
         use if use_of(request) is Use.UNUSED else red(use),

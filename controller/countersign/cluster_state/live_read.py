@@ -187,7 +187,7 @@ class ApiLiveLook:
 
         found = Makers(self._ancestry(timeout), volume, sets)
         makers = await found.of(inside, [claim for claim in claims if text(claim, "metadata", "name") in going])
-        return replace(lost, makers=makers, data_makers=await found.of(owning, []))
+        return replace(lost, makers=frozenset(makers), data_makers=frozenset(await found.of(owning, [])), examples=tuple(makers.items()))
 
     def _ancestry(self, timeout: float) -> Ancestry:
         return Ancestry(self._api, partial(self.target, timeout=timeout))

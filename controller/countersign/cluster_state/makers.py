@@ -14,6 +14,7 @@ from countersign.decision.retention import claims_of
 from countersign.kube.api import Api
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.resources.guarded_kinds import CLAIMS, NOTED
+from countersign.resources.kept import parse_volume
 from countersign.resources.types import GroupResource
 
 _MOST: Final = 50  # the most objects to read, one after the other; with more, the creator counts as unknown
@@ -30,12 +31,13 @@ class Makers:
         self._volume = volume
         self._sets = sets
 
-    async def of(self, objects: Sequence[JsonObject], claims: Sequence[JsonObject]) -> frozenset[str]:
-        """The usernames; "" is somebody who is not known. Raises UnableError."""
+    async def of(self, objects: Sequence[JsonObject], claims: Sequence[JsonObject]) -> Mapping[str, str]:
+        """The usernames, each with the name of one object; "" is somebody who is not known. Raises UnableError."""
         owners = {text(owner, "uid") for each in objects if not _marked(each) for owner in items(each, "metadata", "ownerReferences")}
         if len(claims) + len(owners) > _MOST:
-            return frozenset({""})
-        return frozenset([*[await self._of(each) for each in objects], *[await self._of_claim(claim) for claim in claims]])
+            return {"": ""}
+        found = {await self._of(each): text(each, "metadata", "name") for each in objects}
+        return found | {await self._of_claim(claim): text(claim, "metadata", "name") for claim in claims}
 
     async def _of(self, document: JsonObject) -> str:
         marked = _marked(document)
@@ -51,6 +53,15 @@ class Makers:
         if volume is not None and not _is_younger(volume, claim):
             return ""
         above = [each for each in self._sets if claims_of(each, [text(claim, "metadata", "name")])]
+        mark = parse_volume(volume).mark if volume else None
+        if (
+            mark
+            and mark.maker
+            and mark.uid == text(claim, "metadata", "uid")
+            and not _marked(claim)
+            and not items(claim, "metadata", "ownerReferences")
+        ):
+            return mark.maker if all(_marked(each) == mark.maker for each in above) else ""
         if above and not _marked(claim):
             # Sets of different names can name one claim: then all must have one maker.
             makers = {_marked(each) if _is_younger(claim, each) else "" for each in above}

@@ -13,6 +13,7 @@ from countersign.decision.needless import needless
 from countersign.decision.queues import EVERYBODY, of_identity, of_requester, queues_of
 from countersign.decision.quorum import Phase, standing
 from countersign.decision.snapshot import Snapshot
+from countersign.resources.names import OUTDATED
 from countersign.resources.types import ChangeRequest, Requester
 
 _IDENTITY: Final = 5
@@ -63,11 +64,15 @@ def reached(
         if len(opened) < most:  # The exact count verifies signatures, which is slow: do it only near the limit.
             continue
         waiting = sorted((request for request in opened if _is_waiting(request, snapshot, now)), key=lambda request: request.expires_at)
-        there = [request for request in waiting if request.target.uid not in gone and not needless(request, snapshot)]
+        there = [request for request in waiting if not (request.target.uid in gone or _has_ended(request) or needless(request, snapshot))]
         for bound, counted in ((most, there), (most * _GONE, waiting)):
             if len(counted) >= bound:
                 return Full(whose, bound, tuple(counted))
     return None
+
+
+def _has_ended(request: ChangeRequest) -> bool:
+    return bool(request.withdrawn_by) or request.expired_as == OUTDATED
 
 
 def _is_waiting(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:

@@ -41,7 +41,7 @@ def is_own_work(
 ) -> bool:
     """Whether the requester recently created the target and everything that is deleted with it.
 
-    A new object with the name of a target that people signed for is no own work. `requester`: the result of `notes_of`.
+    A new namespace, or a person's object, in the place of one that people signed away is no own work. `requester`: the result of `notes_of`.
     `losses`: None if nobody has counted them yet. Then the target only may be own work, and a live look must confirm it.
     """
     if environment.own_work is None or created is None or now - created > environment.own_work or not requester:
@@ -55,7 +55,8 @@ def is_own_work(
     is_unclear = deletion.kind == CLAIMS and not by  # a StatefulSet's controller created the claim: the live look finds who created the set
     if by not in requester and not is_unclear:
         return False
-    if _replaces_what_people_signed_for(deletion.target, snapshot):
+    is_person = any(name.startswith(PERSON) for name in requester)  # `undo` creates under a person's name what others made
+    if (is_person or deletion.kind == NAMESPACES) and _replaces_what_people_signed_for(deletion.target, snapshot):
         return False
     if losses is None:
         return True

@@ -19,6 +19,7 @@ from countersign.decision.votes import (
     ApprovalRefused,
     Fault,
     Vote,
+    borrows_unregistered_login,
     check_bearer,
     check_creator,
     check_request,
@@ -26,11 +27,9 @@ from countersign.decision.votes import (
     prove,
     sponsors_now,
 )
-from countersign.kube.document import JsonObject, text
-from countersign.resources.digests import digest_deleted
-from countersign.resources.guarded_kinds import SETTINGS
+from countersign.resources.names import OUTDATED
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Approval, ChangeRequest, Losses, ProtectedEnvironment
+from countersign.resources.types import Approval, ChangeRequest, Losses, ProtectedEnvironment, Requester
 from countersign.resources.usernames import folded
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
@@ -114,6 +113,10 @@ def standing(
     result = tally(request, snapshot, environments=environments, who=who, now=now)
     if result.rejection is not None:
         return Standing(Phase.REJECTED, result, f"{result.rejection.reviewer} rejected it")
+    if request.withdrawn_by:
+        return Standing(Phase.ENDED, result, f"it was withdrawn by {request.withdrawn_by}")
+    if request.expired_as == OUTDATED:
+        return Standing(Phase.ENDED, result, "its target was changed")
     if request.undone:
         return Standing(Phase.ENDED, result, "people undid it")
     if request.executed and request.operation != Operation.DELETE:
@@ -250,18 +253,6 @@ def check(approval: Approval, request: ChangeRequest | None, creator: UserInfo, 
     return vote
 
 
-def check_target(request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if a signature would be for nothing: the live target is no longer what somebody asked to delete."""
-    if request.operation != Operation.DELETE or request.target.kind in SETTINGS or text(live, "metadata", "uid") != request.target.uid:
-        return
-    if digest_deleted(live or {}) != request.change.old:
-        raise ApprovalRefused(
-            Fault.ENDED,
-            f"The change request {request.meta.name} has ended: {request.target.name} was changed after somebody had asked to delete it. "
-            "Whoever asked has to send the same command again, which makes a new request.",
-        )
-
-
 def _check_adds(before: Vote | None, request: ChangeRequest, present: int) -> None:
     """`before`: this person's vote, if there is one."""
     if before is not None:
@@ -354,7 +345,8 @@ def _further_signatures(request: ChangeRequest, snapshot: Snapshot, who: Agent |
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return 1
     if request.requester.agents:
-        return 0
+        asking = Requester(who.username, who.key, sponsors=who.sponsors) if isinstance(who, Agent) else request.requester
+        return int(borrows_unregistered_login(asking, snapshot))
     return 0 if any(request.requester.username in reviewer.usernames for reviewer in snapshot.reviewers.values()) else 1
 
 

@@ -16,7 +16,7 @@ from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import CountersignError
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Approval, ChangeRequest, Reviewer, ReviewerKey
+from countersign.resources.types import Approval, ChangeRequest, Requester, Reviewer, ReviewerKey
 from countersign.resources.usernames import folded
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
 from countersign.signatures.ssh_signature import (
@@ -227,3 +227,9 @@ def sponsors_now(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
         case Human() | Machine():
             pass
     return frozenset(sponsors)
+
+
+def borrows_unregistered_login(requester: Requester, snapshot: Snapshot) -> bool:
+    """Whether an agent asks under its human's username, and no Reviewer has that. The account may be a signer's, as if that human asked."""
+    name = requester.username
+    return name in requester.sponsors and not any(name in reviewer.usernames for reviewer in snapshot.reviewers.values())

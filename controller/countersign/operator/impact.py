@@ -109,7 +109,7 @@ class ApiImpact:
             return found
         found["protectedFromPeople"] = any(each.protect_from is not ProtectFrom.AGENTS for each in holding)
         try:
-            live = await self._live.target(target, timeout=_SECONDS) if request.operation == "DELETE" else None
+            live = await self._live.target(target, timeout=_SECONDS) if request.operation == "DELETE" or request.is_stop else None
             if live is None or text(live, "metadata", "uid") != target.uid:
                 return found
             found |= _made(target, live)

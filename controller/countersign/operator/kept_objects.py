@@ -99,12 +99,12 @@ class KeptObjects:
             return
         self._hear_volume("MODIFIED", answer)
 
-    async def take(self, volume: Volume, record: str, until: datetime) -> None:
+    async def take(self, volume: Volume, record: str, until: datetime, maker: str = "") -> None:
         """Set the volume to Retain, and mark it. The patch fails if the volume has changed, since the mark could then have a wrong policy."""
         policy = volume.policy
         if volume.mark:
             policy, until = volume.mark.policy, max(until, volume.mark.until)
-        mark = KeptMark(volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until)
+        mark = KeptMark(volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until, maker)
         await self.patch(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version)
 
     async def write(self, name: str, said: Json, claims: Iterable[JsonObject], environments: Iterable[str]) -> None:

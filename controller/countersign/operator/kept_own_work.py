@@ -64,7 +64,7 @@ class OwnVolumes:
             "volumes": [held_as(volume)],
         }
         await self._objects.write(name, said, [claim], environments)
-        await self._objects.take(self._objects.volumes.get(volume.name, volume), name, until)
+        await self._objects.take(self._objects.volumes.get(volume.name, volume), name, until, maker)
 
     async def _make_room(self) -> None:
         released: defaultdict[str, list[tuple[KeptRecord, Volume, str]]] = defaultdict(list)

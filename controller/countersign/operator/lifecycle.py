@@ -298,7 +298,11 @@ class Lifecycle:
     def _is_worth_a_look(self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime) -> bool:
         if request.operation == "DELETE" and request.target.kind == NAMESPACES:
             namespace = snapshot.namespaces.get(request.target.name)
-            return namespace is None or namespace.meta.deleting or namespace.meta.uid != request.target.uid
+            return (
+                namespace is None
+                or namespace.meta.deleting
+                or (namespace.meta.uid, namespace.digest) != (request.target.uid, request.change.old)
+            )
         last, readable = self._looked.get(request.meta.name, (datetime.min.replace(tzinfo=now.tzinfo), True))
         return now - last >= (_LOOK_EVERY_APPROVED if state.tally.quorum_at is not None and readable else _LOOK_EVERY)
 

@@ -7,11 +7,12 @@ from typing import Any, Final
 from countersign.alerts.messages import Condition, Notice, Report
 from countersign.decision.quorum import Phase, Standing, Tally
 from countersign.decision.registration import was_approved
+from countersign.decision.replicas import is_outdated, replicas_of
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, mapping, text
 from countersign.resources.digests import digest_deleted, digest_written
-from countersign.resources.guarded_kinds import SCALED, SERVICES
-from countersign.resources.names import GROUP, VERSION
+from countersign.resources.guarded_kinds import NAMESPACES, SCALED, SERVICES
+from countersign.resources.names import GROUP, OUTDATED, VERSION
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
 from countersign.resources.types import Approval, ChangeRequest, Target
 from countersign.signatures.statement import timestamp
@@ -31,10 +32,11 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The state of a target. `done`: the change has happened. `gone`: the target was deleted otherwise."""
+    """The state of a target. `done`: the change has happened. `gone`: the target was deleted otherwise. `changed`: no signature would fit."""
 
     done: bool = False
     gone: bool = False
+    changed: bool = False
 
 
 def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
@@ -43,11 +45,17 @@ def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
     match request.operation:
         case "DELETE":
             going = not same or bool(text(live, "metadata", "deletionTimestamp"))
-            return Seen(done=going or (live is not None and _is_stopped(live, request)), gone=going)
+            return Seen(done=going or (live is not None and _is_stopped(live, request)), gone=going, changed=is_outdated(request, live))
         case "UPDATE":
-            if not same:
+            if live is None or not same:
                 return Seen(gone=True)
-            return Seen(done=live is not None and digest_written(live) == request.change.new)
+            if request.is_stop:
+                return Seen(done=replicas_of(live) == 0, changed=replicas_of(live) == 0 or is_outdated(request, live))
+            digest = digest_written(live)
+            return Seen(
+                done=digest == request.change.new,
+                changed=request.target.kind == NAMESPACES and digest not in (request.change.old, request.change.new),
+            )
         case _:
             return Seen(done=live is not None and digest_written(live) == request.change.new)
 
@@ -55,7 +63,7 @@ def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
 def _is_stopped(live: JsonObject, request: ChangeRequest) -> bool:
     """Whether an update has happened that counts as the deletion: the last replica went, or the address of a load balancer (docs/rules.md)."""
     if request.target.kind in SCALED:
-        stopped = mapping(live, "spec").get("replicas") == 0
+        stopped = mapping(live, "spec").get("replicas") == 0 and request.change.replicas is None  # an older version asked so for stops
     else:
         had_address = request.target.kind == SERVICES and bool(request.losses.load_balancers)
         stopped = had_address and text(live, "spec", "type") != "LoadBalancer"
@@ -80,6 +88,10 @@ def outcome_of(state: Standing, seen: Seen, request: ChangeRequest, signed: tupl
     match state.phase:
         case Phase.PENDING if why_not:
             return End(Outcome.EXPIRED, f"Nobody has to sign any more: {why_not}.", NOT_NEEDED)
+        case Phase.PENDING if seen.changed:
+            return End(
+                Outcome.EXPIRED, "The target was changed, so no signature would fit. The same command makes a new request.", OUTDATED
+            )
         case Phase.PENDING:
             tally = state.tally
             if tally.confirmer:

@@ -34,10 +34,13 @@ class KeptMark:
     policy: str
     record: str
     until: datetime
+    maker: str = ""
+    """Who made the claim, if it may be own work. That stays known when its StatefulSet is gone."""
 
     def written(self) -> str:
         claim = {"name": self.claim, "namespace": self.namespace, "uid": self.uid}
-        return canonical({"claim": claim, "policy": self.policy, "record": self.record, "until": render_time(self.until)})
+        made = {"maker": self.maker} if self.maker else {}
+        return canonical({**made, "claim": claim, "policy": self.policy, "record": self.record, "until": render_time(self.until)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +157,7 @@ def _mark(written: str) -> KeptMark | None:
     claim: Mapping[str, str] = {member: text(found, "claim", member) for member in ("namespace", "name", "uid")}
     policy, record = text(found, "policy"), text(found, "record")
     whole = all((*claim.values(), policy, record))
-    return KeptMark(claim["namespace"], claim["name"], claim["uid"], policy, record, until) if whole else None
+    return KeptMark(claim["namespace"], claim["name"], claim["uid"], policy, record, until, text(found, "maker")) if whole else None
 
 
 def held_as(volume: Volume) -> Json:

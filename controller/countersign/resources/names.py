@@ -28,6 +28,13 @@ ANNOTATION_LOG: Final = f"{GROUP}/log"
 """On a ChangeRequest: the position of the webhook's decision log."""
 
 ANNOTATION_REASON: Final = f"{GROUP}/reason"
+ANNOTATION_REPLICAS: Final = f"{GROUP}/replicas"
+ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
+ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
+ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
+"""On a ChangeRequest (docs/rules.md, Who may write what). Lists have one item a line."""
+OUTDATED: Final = "TargetChanged"
+"""The reason in the conditions of a request whose target is no longer what somebody asked about."""
 
 LABEL_KEPT: Final = f"{GROUP}/kept"
 """On the volumes of an approved deletion, and on its record. The annotation of this name on a volume says whose it was (resources/kept.py)."""

@@ -243,11 +243,12 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """`old` and `new` are "sha256:<hex>" or ""; `lines` are for people."""
+    """`old` and `new` are "sha256:<hex>" or ""; `lines` are for people. `replicas`: how many `old` contains; it is not signed."""
 
     old: str = ""
     new: str = ""
     lines: tuple[str, ...] = ()
+    replicas: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,6 +266,8 @@ class Losses:
     namespaces: tuple[str, ...] = field(default=(), compare=False)
     makers: frozenset[str] | None = field(default=None, compare=False)
     data_makers: frozenset[str] | None = field(default=None, compare=False)
+    examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
+    """Each maker, with the name of one object of theirs."""
 
     def exceed(self, signed: "Losses") -> bool:
         """Whether more would be lost than was signed for. Older requests for a Service did not count its load balancer."""
@@ -301,6 +304,16 @@ class ChangeRequest:
     """Whether the status says `Executed`. This can only end a round, and never allows a request."""
     undone: bool = False
     """Whether the status says that people have undone the change. That ends the round."""
+    expired_as: str = ""
+    """The reason in the status, if that says `Expired`; and since when."""
+    expired_at: datetime | None = None
+    withdrawn_by: str = ""
+    sponsor_logins: tuple[str, ...] = field(default=(), compare=False)
+    """The usernames of the sponsors, who may withdraw it. Only policies read them."""
+
+    @property
+    def is_stop(self) -> bool:
+        return self.operation == "UPDATE" and self.target.group == "apps"
 
 
 @dataclass(frozen=True, slots=True)

@@ -70,6 +70,11 @@ def deletes(request: JsonObject) -> bool:
     return text(request, "spec", "operation") == "DELETE" and text(request, "spec", "target", "group") != GROUP
 
 
+def is_stop(request: JsonObject) -> bool:
+    """Whether it scales a workload to zero. Its one line has the number of replicas (decision/replicas.py)."""
+    return text(request, "spec", "operation") == "UPDATE" and text(request, "spec", "target", "group") == "apps"
+
+
 def outcome_of(request: JsonObject) -> str:
     return text(request, "status", "outcome") or Outcome.PENDING.value
 

@@ -19,6 +19,7 @@ from countersign.reviewing.change_requests import (
     in_short,
     in_words,
     is_namespace,
+    is_stop,
     missing_of,
     name_of,
     outcome_of,
@@ -64,6 +65,9 @@ class Row(NamedTuple):
 
 
 def change_of(request: JsonObject) -> str:
+    if is_stop(request):
+        count = "".join(items(request, "spec", "change", "lines")).removeprefix("spec.replicas: ").removesuffix(" -> 0")
+        return f"Stop {target_of(request)} ({count} {'replica' if count == '1' else 'replicas'})"
     operation = text(request, "spec", "operation")
     return f"{_VERBS.get(operation, operation.capitalize())} {target_of(request)}"
 
@@ -103,7 +107,7 @@ def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:
 def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
     """Warnings stand before the lines of a change, since an agent could hide them behind many lines."""
     yield Fact("Protected", ["also from people"] if is_protected(request) else [], grave=True)
-    if not deletes(request):
+    if not deletes(request) and not is_stop(request):
         operation, lines = text(request, "spec", "operation"), items(request, "spec", "change", "lines")
         # Only an update that takes a namespace out of environments has a change request.
         left = items(request, "spec", "environments") if operation == "UPDATE" and is_namespace(request) else ()
@@ -169,7 +173,7 @@ def rows_of(requests: Sequence[JsonObject], now: datetime) -> Iterator[Row]:
             f"{LOST}: {'; '.join(lost)}" if lost else "",
         ]
         notes = [
-            *(["not in use"] * is_idle if deletes(request) else items(request, "spec", "change", "lines")),
+            *(["not in use"] * is_idle if deletes(request) or is_stop(request) else items(request, "spec", "change", "lines")),
             in_words({"volumes": mapping(request, "spec", "losses").get("volumes", 0)}) if fate.back else "",
             *(f"{words} {say(request)}" for words, say in differing),
             f"asked more than once, here as {name_of(request)}" if times[change_of(request)] > 1 else "",

@@ -6,7 +6,7 @@ from typing import Final
 
 from countersign.kube.document import JsonObject, mapping, text
 from countersign.resources.use import Use
-from countersign.reviewing.change_requests import called, deletes
+from countersign.reviewing.change_requests import called, deletes, is_stop
 from countersign.reviewing.fate import fate_of
 
 _PLACES: Final = {use.value: place for place, use in enumerate(Use)}
@@ -18,9 +18,9 @@ def is_protected(request: JsonObject) -> bool:
 
 
 def use_of(request: JsonObject) -> Use:
-    """Only the target of a deletion counts as in use."""
+    """Only the target of a deletion or a stop counts as in use."""
     said = text(request, "status", "review", "use")
-    return Use.UNUSED if not deletes(request) else Use(said) if said in _PLACES else Use.UNKNOWN
+    return Use.UNUSED if not (deletes(request) or is_stop(request)) else Use(said) if said in _PLACES else Use.UNKNOWN
 
 
 def needs_name(request: JsonObject, now: datetime) -> bool:

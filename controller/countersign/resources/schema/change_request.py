@@ -3,13 +3,14 @@
 The order of the spec's fields is the order of the statement (docs/rules.md, The statement): it cannot change any more.
 """
 
+import re
 from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from countersign.kube.document import JsonObject, items, text
-from countersign.kube.times import render_time
-from countersign.resources.names import API_VERSION, UNDONE
+from countersign.kube.document import JsonObject, items, strings, text
+from countersign.kube.times import parse_time, render_time
+from countersign.resources.names import ANNOTATION_REPLICAS, ANNOTATION_SPONSORS, ANNOTATION_WITHDRAWN, API_VERSION, UNDONE
 from countersign.resources.outcomes import Outcome
 from countersign.resources.schema.base import (
     API_GROUP,
@@ -208,6 +209,10 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
     """Raises WireError."""
     meta, spec = read(CHANGE_REQUEST, ChangeRequestSpec, obj)
     target, requester = spec.target, spec.requester
+    notes = strings(obj, "metadata", "annotations")
+    replicas = int(noted) if re.fullmatch("[0-9]{1,10}", noted := notes.get(ANNOTATION_REPLICAS, "")) else None
+    ended = items(obj, "status", "conditions") if text(obj, "status", "outcome") == Outcome.EXPIRED else ()
+    settled = next((each for each in ended if text(each, "type") == "Settled"), None)
     return ChangeRequest(
         meta=meta,
         cluster=Cluster(spec.cluster.name, spec.cluster.uid),
@@ -220,7 +225,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
             namespace=target.namespace,
             uid=target.uid,
         ),
-        change=Change(spec.change.old, spec.change.new, spec.change.lines),
+        change=Change(spec.change.old, spec.change.new, spec.change.lines, replicas),
         losses=Losses(spec.losses.volumes, spec.losses.load_balancers),
         requester=Requester(requester.username, requester.key, requester.agents, requester.sponsors),
         environments=spec.environments,
@@ -230,16 +235,23 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         statement=spec.statement,
         executed=text(obj, "status", "outcome") == Outcome.EXECUTED,
         undone=any(text(each, "type") == UNDONE for each in items(obj, "status", "conditions")),
+        expired_as=text(settled, "reason"),
+        expired_at=parse_time(since) if (since := text(settled, "lastTransitionTime")) else None,
+        withdrawn_by=notes.get(ANNOTATION_WITHDRAWN, ""),
     )
 
 
 def render_change_request(request: ChangeRequest) -> dict[str, Any]:
     """The whole object as the API server takes it at creation; what is absent is left out."""
     target, requester = request.target, request.requester
+    notes = {
+        **({ANNOTATION_REPLICAS: str(request.change.replicas)} if request.change.replicas is not None else {}),
+        **({ANNOTATION_SPONSORS: "\n".join(request.sponsor_logins)} if request.sponsor_logins else {}),
+    }
     return {
         "apiVersion": API_VERSION,
         "kind": CHANGE_REQUEST.kind,
-        "metadata": {"name": request.meta.name},
+        "metadata": {"name": request.meta.name, **({"annotations": notes} if notes else {})},
         "spec": {
             "cluster": {"name": request.cluster.name, "uid": request.cluster.uid},
             "operation": request.operation,
