@@ -11,7 +11,7 @@ from tests.docs.comparing import difference
 from tests.docs.pages import pages
 
 _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
-_ANSWERED = re.compile(r"^.*?(type the (?:name of the target|number of changes): |\[y/N\] |The agent reads it: )(.+)$", re.MULTILINE)
+_ANSWERED = re.compile(r"^.*?(type the name of the target: |\[y/N\] |The agent reads it: )(.+)$", re.MULTILINE)
 _TOLD = [page for page in pages() if page.commands()]
 
 _LIVING = """
@@ -43,7 +43,7 @@ def requests(cluster, page):
         refused = cluster.kubectl("kiro", "delete", "namespace", namespace)
         real[name] = change_request_in(refused.stderr)
         waiting.until(
-            lambda request=real[name]: bool(_outcome(cluster, request)),
+            lambda request=real[name]: bool(_looked_at(cluster, request)),
             f"the operator was to write the status of {real[name]}",
             timeout=30,
         )
@@ -72,9 +72,9 @@ def _real(text, requests):
     return text
 
 
-def _outcome(cluster, request):
+def _looked_at(cluster, request):
     kind = "changerequests.kube-countersign.dev"
-    return cluster.kubectl("admin", "get", kind, request, "-o", "jsonpath={.status.outcome}").stdout
+    return cluster.kubectl("admin", "get", kind, request, "-o", "jsonpath={.status.review.at}").stdout
 
 
 def _remove(cluster, namespace):

@@ -10,7 +10,13 @@ from countersign.resources.types import ProtectFrom, Target
 from tests.support.objects import NOW, change_request, environment, snapshot
 from tests.support.world import MemoryApi, World
 
-GROUPS = {"deployments": "apps", "cronjobs": "batch", "ingresses": "networking.k8s.io", "widgets": "example.com"}
+GROUPS = {
+    "deployments": "apps",
+    "cronjobs": "batch",
+    "ingresses": "networking.k8s.io",
+    "widgets": "example.com",
+    "applications": "argoproj.io",
+}
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 WEB = {
     "labels": {"app": "web", "pod-template-hash": "5d"},
@@ -24,7 +30,11 @@ def mounting(claim):
 
 SHOP = {
     "pods/web-1": {"metadata": WEB, "status": READY, "spec": {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}},
-    "pods/web-2": {"metadata": WEB, "status": {"phase": "Pending"}, "spec": {"volumes": [{"name": "tmp", "ephemeral": {}}]}},
+    "pods/web-2": {
+        "metadata": WEB,
+        "status": {"phase": "Pending"},
+        "spec": {"volumes": [{"name": "tmp", "ephemeral": {}}, {"secret": {"secretName": "tls"}}]},
+    },
     "pods/db-0": {**mounting("data"), "status": READY},
     "pods/done": {**mounting("old"), "status": {"phase": "Succeeded"}},
     "deployments/blue": {"spec": {"replicas": 0, "template": mounting("blue")}},
@@ -73,6 +83,7 @@ async def review(called, document=None, *, failing=None, environments=()):
         ("cronjobs/paused", {"spec": {"suspend": True}}, "Unused", "suspended"),
         ("secrets/login", {}, "Mounted", "used by pod web-1"),
         ("secrets/other", {}, "Unknown", "no pod mounts it"),
+        ("applications/shop", {}, "Unknown", ""),
         ("widgets/any", {}, "Unknown", ""),
     ],
 )
@@ -87,7 +98,7 @@ async def test_what_cannot_be_read_is_not_called_unused():
 
 
 async def test_secrets_are_named_without_reading_them():
-    assert (await review("namespaces/shop"))["secrets"] == ["login"]
+    assert (await review("namespaces/shop"))["secrets"] == ["login", "tls"]
 
 
 @pytest.mark.parametrize(

@@ -94,8 +94,10 @@ def test_the_name_then_undo_then_reject_then_the_way_back(site, page):
 def test_who_reads_approved_and_leaves_has_approved(site, page):
     address = f"{URL}/requests/{site.ask('preview')}"
     page.goto(address)
-    button(page, "Approve").click()
+    place = button(page, "Approve").bounding_box()
+    page.touchscreen.tap(place["x"] + 20, place["y"] + 20)  # `click` would scroll
     button(page, "Undo").wait_for()
+    assert page.evaluate("scrollY") == 0, "the name stays in sight while people can undo"
     page.goto(address)
     says(page, "Approved by dora.")
 

@@ -58,8 +58,6 @@ def runner_of(kind: str, document: JsonObject) -> Runner:
     claims = {
         f"{name}-{text(each, 'name')}" if "ephemeral" in each else text(each, "persistentVolumeClaim", "claimName") for each in volumes
     }
-    secrets = {*_values(pod.get("spec"), "secret", "secretName")}
-    secrets.update(*(_values(pod.get("spec"), member, "name") for member in ("secret", "secretRef", "secretKeyRef")))
     return Runner(
         kind=kind,
         name=name,
@@ -68,7 +66,7 @@ def runner_of(kind: str, document: JsonObject) -> Runner:
         owner=owner,
         labels=labels,
         claims=frozenset(claims - {""}),
-        secrets=frozenset(secrets),
+        secrets=frozenset(_named(pod.get("spec"), ("secret", "secretRef", "secretKeyRef"))),
     )
 
 
@@ -77,18 +75,23 @@ def door_of(document: JsonObject) -> Door:
     spec = mapping(document, "spec")
     hosts = [*items(spec, "hostnames"), *(text(each, "host") for each in items(spec, "rules"))]
     hosts += [text(each, "hostname") for each in items(spec, "listeners")]
-    backends = frozenset(_values(spec, "service", "name"))
+    backends = frozenset(_named(spec, ("service",)))
     return Door(text(document, "metadata", "name"), strings(spec, "selector"), list(dict.fromkeys(filter(None, hosts))), backends)
 
 
-def _values(tree: Any, *path: str) -> Iterator[str]:
-    """The texts at this path, however deep in the tree it begins."""
-    if isinstance(tree, dict):
-        if path[0] in tree and (found := text(tree, *path)):
-            yield found
-        tree = list(tree.values())
-    for each in tree if isinstance(tree, list) else ():
-        yield from _values(each, *path)
+def _named(tree: Any, members: Collection[str]) -> Iterator[str]:
+    """The names to which these members refer, however deep in the tree they are."""
+    left = [tree]
+    while left:
+        each = left.pop()
+        if isinstance(each, list):
+            left += each
+        elif isinstance(each, dict):
+            for member, value in each.items():
+                if member in members and (name := text(value, "name") or text(value, "secretName")):
+                    yield name
+                elif not isinstance(value, str):
+                    left.append(value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +137,8 @@ class Surroundings:
         active = [each for each in runners if each.active]
         if not active:
             return None
-        doors = [door.name for door in self.services if any(map(door.selects, active))]
+        differing = {frozenset(each.labels.items()): each for each in active}.values()  # replicas have the same labels
+        doors = [door.name for door in self.services if any(map(door.selects, differing))]
         mounting = [each for each in active if each.claims]
         words = [
             _state(active),

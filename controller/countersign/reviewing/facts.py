@@ -15,6 +15,7 @@ from countersign.reviewing.change_requests import (
     LEFT_OUT,
     ago,
     asker_of,
+    day_of,
     deletes,
     in_short,
     in_words,
@@ -199,7 +200,7 @@ def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact
         which = "all" if count == len(fates) else f"{count} of the"
         yield Fact(BACK, [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)], when=when)
     seen = [parse_time(at) for each in requests if deletes(each) and (at := text(each, "status", "review", "at"))]
-    yield Fact("Use was seen", [ago(min(seen), now)] if seen else [])
+    yield Fact("Use was seen", [f"{day_of(min(seen), now)}, {min(seen):%H:%M} UTC"] if seen else [])
 
 
 def _fates(requests: Sequence[JsonObject], now: datetime) -> list[Fate]:

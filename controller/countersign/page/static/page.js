@@ -226,6 +226,7 @@ async function keepFollowing(form) {
     form.addEventListener("change", count);
     count();
   }
+  setInterval(() => (form.dataset.version = ""), 60_000); // "just now" and the time left grow old
   for (;;) {
     if (form.dataset.message !== shown && !form.classList.contains("busy")) show((shown = form.dataset.message));
     await pause(1000);
