@@ -59,12 +59,16 @@ def test_neither_a_long_name_nor_a_long_reason_nor_many_claims_push_anything_awa
 
 def test_what_is_no_deletion_shows_its_lines_first(site, page):
     line = "With it, the agent can read every Secret of the namespace shop for an hour."
-    change, target = Change(new=f"sha256:{7:064x}", lines=(line,)), Target("", "v1", "serviceaccounts", "deployer", "shop")
+    change, target = (
+        Change(new=f"sha256:{7:064x}", lines=(line, *["audiences: vault"] * 15)),
+        Target("", "v1", "serviceaccounts/token", "deployer", "shop"),
+    )
     name = site.ask("token", operation="CREATE", target=target, change=change, losses=Losses(), reason="WOW " * 125)
     page.goto(URL)
     assert line in page.locator(".cards").text_content()
     page.goto(f"{URL}/requests/{name}")
-    assert is_on_the_first_screen(page, line)
+    for words in (line, "run by alice", "audiences: vault"):
+        assert is_on_the_first_screen(page, words), words
     assert "Lost for good" not in page.locator("main").text_content()
 
 

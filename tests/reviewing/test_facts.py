@@ -2,10 +2,11 @@
 
 import pytest
 
+from countersign.alerts.wording import news_of
 from countersign.resources.schema.change_request import render_change_request
-from countersign.resources.types import Requester, Target
+from countersign.resources.types import Change, Requester, Target
 from countersign.reviewing.change_requests import in_short, message_of
-from countersign.reviewing.facts import deciding, details, lost_with_each, rows_of
+from countersign.reviewing.facts import deciding, details, lost_with_each, rows_of, title_of
 from countersign.reviewing.gravity import gravest_first, needs_name
 from tests.support.objects import NOW, change_request
 from tests.support.signing_desk import looked_at
@@ -87,6 +88,25 @@ def test_what_all_lose_is_said_once_and_the_odd_loss_in_its_line():
     requests = [deletion(looked_at(lost=lost)) for lost in ("Secrets", "Kafka topic a; Secrets")]
     assert lost_with_each(requests, NOW).sentence == "Lost for good with each: Secrets"
     assert [row.warnings for row in rows_of(requests, NOW)] == [[], ["Lost for good: Kafka topic a"]]
+
+
+@pytest.mark.parametrize(
+    ("group", "resource", "words"),
+    [
+        ("", "pods/exec", "Enter pod"),
+        ("", "serviceaccounts/token", "Get a token of ServiceAccount"),
+        ("apps", "deployments/run", "Run Deployment"),
+        ("batch", "jobs/run", "Run Job"),
+    ],
+)
+def test_the_use_of_an_account_is_said_in_words(group, resource, words):
+    change = Change(new=f"sha256:{7:064x}", lines=("The agent could do this.", "image: a"))
+    request = change_request(operation="CREATE", target=Target(group, "v1", resource, "a", "shop"), change=change)
+    document, news = render_change_request(request), news_of(request, {"outcome": "Pending"}, "", NOW)
+    assert title_of(document) == f"{words} shop/a on prod-eu-1"
+    assert (read(document)["Allows"], read(document)["With"]) == change.lines
+    assert news.title.lower() == f"signature needed: {title_of(document).lower()}"
+    assert news.text.startswith("The agent could do this. image: a\n")
 
 
 def test_why_keeping_failed_is_not_for_reviewers():

@@ -8,12 +8,12 @@ from typing import Final
 from countersign.alerts.address_book import Address
 from countersign.alerts.messages import News
 from countersign.kube.document import JsonObject, text
-from countersign.resources.guarded_kinds import KINDS, NAMESPACES, SCALED, SERVICES
+from countersign.resources.guarded_kinds import NAMESPACES, SCALED, SERVICES
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
 from countersign.resources.schema import render_change_request
 from countersign.resources.types import Approval, ChangeRequest
 from countersign.reviewing.change_requests import deletes
-from countersign.reviewing.facts import Fact, about_the_fate, about_the_target, undoing
+from countersign.reviewing.facts import Fact, about_the_fate, about_the_target, title_of, undoing
 
 _SHOWN: Final = 10  # the most pieces of news in one message
 _NAMED: Final = 5  # the most changes of one request
@@ -117,10 +117,8 @@ def together(news: Sequence[News]) -> News:
 
 
 def _what(request: ChangeRequest) -> str:
-    target = request.target
-    kind = KINDS.get(target.kind)
-    name = f"{target.namespace}/{target.name}" if target.namespace else target.name
-    return f"{'stop' if request.is_stop else request.operation.lower()} {kind.words if kind else target.resource} {name} on {request.cluster.name}"
+    title = title_of(render_change_request(request))
+    return title.replace("Change", "update", 1) if title.startswith("Change") else title[0].lower() + title[1:]
 
 
 def _sentences(facts: Iterable[Fact]) -> list[str]:
@@ -136,6 +134,8 @@ def _deleted(request: ChangeRequest) -> str:
 
 def _change(request: ChangeRequest) -> str:
     """The loss of protection comes first, since an agent could hide it behind other changes."""
+    if request.target.is_access:
+        return " ".join([*request.change.lines[:1], _listed(request.change.lines[1:])])
     left = f"The namespace leaves {_listed(request.environments)}, which no longer protects it. " if _relabels(request) else ""
     return f"{left}What changes: {_listed(request.change.lines)}"
 

@@ -236,8 +236,11 @@ def _for_people(error: KubectlError) -> CountersignError:
         )
     if error.not_permitted:
         return CountersignError("Your login may not send signatures. Ask your platform team for the ClusterRole countersign-reviewer.")
-    is_admission = any(words in error.answer for words in ("failed calling webhook", "denied the request", "denied request"))
-    return CountersignError(why_refused(error.answer)) if is_admission else error
+    is_raw = any(
+        words in error.answer
+        for words in ("(InternalError)", "(ServiceUnavailable)", "failed calling webhook", "denied the request", "denied request")
+    )
+    return CountersignError(why_refused(error.answer)) if is_raw else error
 
 
 def check_own(me: str, request: JsonObject) -> None:

@@ -9,7 +9,7 @@ from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP
 from countersign.resources.outcomes import Outcome
-from countersign.reviewing.change_requests import asker_of, latest_rounds, message_of, name_of, outcome_of, target_of
+from countersign.reviewing.change_requests import asker_of, change_of, latest_rounds, message_of, name_of, outcome_of
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
 
 T = TypeVar("T")
@@ -24,7 +24,6 @@ class Entry(NamedTuple):
     created: str
     outcome: str
     message: str
-    operation: str
     what: str
     namespace: str
     asked_by: str
@@ -151,8 +150,7 @@ def _entry(document: JsonObject) -> Entry:
         created=text(document, "metadata", "creationTimestamp"),
         outcome=_one(outcome_of(document)),
         message=message_of(document),
-        operation=_one(text(spec, "operation")),
-        what=target_of(document),
+        what=change_of(document),
         namespace=_one(_namespace(mapping(spec, "target"))),
         asked_by=_one(asker_of(document)),
         username=username,

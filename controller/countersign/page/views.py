@@ -25,6 +25,7 @@ from countersign.reviewing.change_requests import (
     asker_of,
     can_confirm,
     can_sign,
+    change_of,
     ends,
     in_short,
     message_of,
@@ -33,7 +34,6 @@ from countersign.reviewing.change_requests import (
     outcome_of,
     signed_of,
     signers_of,
-    target_of,
     time_left,
     together,
 )
@@ -121,7 +121,7 @@ class Views:
         table = [
             {
                 "name": name_of(request),
-                "what": target_of(request),
+                "what": change_of(request),
                 "fate": fate_of(request, now) or Fate(),
                 "signed": signed_of(request),
                 "able": in_short(missing_of(request), 5),
@@ -229,7 +229,7 @@ def _found(requests: Sequence[JsonObject], search: str) -> Sequence[JsonObject]:
     words = search.casefold().split()
 
     def fits(request: JsonObject) -> bool:
-        said = " ".join(say(request) for say in (name_of, target_of, asker_of, asked_by, reason_of)).casefold()
+        said = " ".join(say(request) for say in (name_of, change_of, asker_of, asked_by, reason_of)).casefold()
         return all(word in said for word in words)
 
     return list(filter(fits, requests)) if words else requests

@@ -18,6 +18,14 @@ _CONFIRMING: Final = re.compile(
 )
 """Matches the lines of a change that registers a person, or a key, for that person's own changes alone."""
 
+_VERBS: Final = {"UPDATE": "Change", "exec": "Enter", "token": "Get a token of"}
+_OTHER_KINDS: Final = {
+    "pods": "pod",
+    "serviceaccounts": "ServiceAccount",
+    "secrets": "Secret",
+    "jobs.batch": "Job",
+    "replicasets.apps": "ReplicaSet",
+}
 _FAILED: Final = ", and that failed: "
 _HALF_A_YEAR: Final = 182
 _TOGETHER: Final = timedelta(minutes=5)
@@ -44,13 +52,29 @@ def name_of(document: JsonObject) -> str:
     return text(document, "metadata", "name")
 
 
+def change_of(request: JsonObject) -> str:
+    """Such as "Delete claim shop/data", or "Enter pod shop/db-0"."""
+    if is_stop(request):
+        count = "".join(items(request, "spec", "change", "lines")).removeprefix("spec.replicas: ").removesuffix(" -> 0")
+        return f"Stop {target_of(request)} ({count} {'replica' if count == '1' else 'replicas'})"
+    doing = text(request, "spec", "target", "resource").partition("/")[2] or text(request, "spec", "operation")
+    return f"{_VERBS.get(doing, doing.capitalize())} {target_of(request)}"
+
+
 def target_of(request: JsonObject) -> str:
     from countersign.resources.guarded_kinds import KINDS  # noqa: PLC0415  # its dataclasses take 50 ms to load
     from countersign.resources.types import GroupResource  # noqa: PLC0415  # the same
 
     target = mapping(request, "spec", "target")
-    row = KINDS.get(GroupResource(text(target, "group"), text(target, "resource")))
-    return f"{row.words if row else text(target, 'resource')} {called(request)}"
+    resource = text(target, "resource").partition("/")[0]
+    kind = GroupResource(text(target, "group"), resource)
+    words = KINDS[kind].words if kind in KINDS else _OTHER_KINDS.get(str(kind), resource)
+    return f"{words} {called(request)}"
+
+
+def is_access(request: JsonObject) -> bool:
+    """As `Target.is_access`. The first line of such a change says what the agent could do."""
+    return "/" in text(request, "spec", "target", "resource")
 
 
 def called(request: JsonObject) -> str:

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
@@ -15,10 +15,12 @@ from countersign.reviewing.change_requests import (
     LEFT_OUT,
     ago,
     asker_of,
+    change_of,
     day_of,
     deletes,
     in_short,
     in_words,
+    is_access,
     is_namespace,
     is_stop,
     missing_of,
@@ -26,13 +28,10 @@ from countersign.reviewing.change_requests import (
     outcome_of,
     round_of,
     signed_of,
-    target_of,
     time_left,
 )
 from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
 from countersign.reviewing.gravity import is_protected, use_of
-
-_VERBS: Final = {"DELETE": "Delete", "UPDATE": "Change", "CREATE": "Create"}
 
 
 class Fact(NamedTuple):
@@ -65,14 +64,6 @@ class Row(NamedTuple):
     notes: Sequence[str]
 
 
-def change_of(request: JsonObject) -> str:
-    if is_stop(request):
-        count = "".join(items(request, "spec", "change", "lines")).removeprefix("spec.replicas: ").removesuffix(" -> 0")
-        return f"Stop {target_of(request)} ({count} {'replica' if count == '1' else 'replicas'})"
-    operation = text(request, "spec", "operation")
-    return f"{_VERBS.get(operation, operation.capitalize())} {target_of(request)}"
-
-
 def title_of(request: JsonObject) -> str:
     return f"{change_of(request)} on {text(request, 'spec', 'cluster', 'name')}"
 
@@ -102,6 +93,7 @@ def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:
     yield from about_the_target(request, now)
     yield Fact("Asked by", [asked_by(request)], folds=True)
     yield Fact("Reason", [reason_of(request)], folds=True)
+    yield Fact("With", items(request, "spec", "change", "lines")[1:] if is_access(request) else [])
     yield from about_the_fate(request, now)
 
 
@@ -115,7 +107,7 @@ def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
         yield Fact("Leaves", [f"the environment {name}, which then no longer protects it" for name in left], grave=True)
         unseen = "a part of this change, which you cannot read here: reject it, and ask for smaller changes"
         yield Fact("Left out", [unseen] if any(map(LEFT_OUT.search, lines)) and operation != "DELETE" else [], grave=True)
-        yield Fact("Change", lines)
+        yield Fact("Allows", lines[:1], grave=True) if is_access(request) else Fact("Change", lines)
         return
     review = mapping(request, "status", "review")
     seen = f" (seen {ago(parse_time(text(review, 'at')), now)})" if text(review, "inUse") else ""
