@@ -84,7 +84,8 @@ def undoing(request: JsonObject, now: datetime) -> Sequence[str]:
     fate = fate_of(request, now)
     if fate is None or not fate.back or outcome_of(request) != Outcome.EXECUTED:
         return ()
-    return f"{fate.who} can bring it back:", f"kubectl countersign undo {name_of(request)}"
+    who = "A cluster administrator, or the ClusterRole countersign-undo (without Secrets and roles),"
+    return f"{who} can bring it back:", f"kubectl countersign undo {name_of(request)}"
 
 
 def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:

@@ -21,21 +21,18 @@ _KEPT: Final = re.compile(
 )
 _WHOLE: Final = re.compile(r"[:;] (every object|the object and)")
 """Matches a sentence that speaks of all objects. An operator that only copies workloads is silent about the others."""
-_ADMINISTRATOR: Final = "A cluster administrator"
-_ALSO_ON_CALL: Final = f"{_ADMINISTRATOR}, or somebody with the ClusterRole countersign-undo,"
 _UNDONE: Final = "Brought back"
 _KNOWN: Final = frozenset({"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"})
 """The API groups of which we know what a deletion takes along. Other kinds have controllers that may delete anything, also outside the cluster."""
 
 
 class Fate(NamedTuple):
-    """`when`: such as "until 29 December". `lost` is empty only if the operator has looked. `since`: what became of the kept data. `who` may undo."""
+    """`when`: such as "until 29 December". `lost` is empty only if the operator has looked. `since`: what became of the kept data."""
 
     lost: Sequence[str] = ()
     back: Sequence[str] = ()
     when: str = ""
     since: str = ""
-    who: str = ""
 
 
 def fate_of(request: JsonObject, now: datetime) -> Fate | None:
@@ -63,7 +60,7 @@ def fate_of(request: JsonObject, now: datetime) -> Fate | None:
         [*lost, *_unseen(request, lost)],
         back,
         back_until(said, outcome_of(request), now),
-        who=_ALSO_ON_CALL if is_whole else _ADMINISTRATOR,
+        ,
     )
 
 
