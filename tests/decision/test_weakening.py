@@ -24,6 +24,7 @@ from countersign.resources.types import (
     Subject,
     SubjectKind,
 )
+from tests.support.cloud import DEPLOYER
 from tests.support.objects import HOUR, NOW, account, environment, identity, key_of, person
 
 BASE = environment(
@@ -36,6 +37,7 @@ BASE = environment(
     mode=Mode.ENFORCE,
     registration=Registration.CLOSED,
     resources=(GroupResource("a", "b"),),
+    cloud_accounts=(DEPLOYER,),
     required=2,
     teams=("sre", "web"),
     hardware_keys_only=True,
@@ -57,6 +59,7 @@ WEAKER = [
     ({"own_work": 2 * HOUR}, "own work"),
     ({"protect": Protect.DATA}, "only data"),
     ({"keep_deleted": HOUR}, "for a shorter time"),
+    ({"cloud_accounts": ()}, "the cloud account payments/deployer"),
     ({"mode": Mode.AUDIT}, "only audits"),
     ({"people_confirm": True}, "people confirm their own changes"),
     (rules(required=1), "fewer signatures"),

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from countersign.decision.identify import SERVICE_ACCOUNT, Agent
-from countersign.decision.request import UserInfo
+from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.strength import BUILT_IN, KUBE_SYSTEM, agent_accounts
@@ -52,9 +52,13 @@ def workload(case: Case) -> Finding:
         return f"{closed} {KEEP_ACCOUNT}"
     if not _is_stronger(case):
         return None
-    if not case.request.name and text(case.request.object, "metadata", "generateName"):
+    return without_name(case.request) or acts.running(case)
+
+
+def without_name(request: Request) -> str:
+    if not request.name and text(request.object, "metadata", "generateName"):
         return "People must sign for this workload, and cannot sign for a generated name. Set metadata.name, and send it again."
-    return acts.running(case)
+    return ""
 
 
 def token(case: Case) -> Finding:
@@ -104,7 +108,7 @@ def _closed(case: Case, deed: str) -> str:
     """Why nobody can sign for the use of the account; "" if somebody can, or if nobody has to."""
     namespace = case.request.namespace
     other = agent_of(user_of(namespace, case.account), case.snapshot)
-    if other is not None and not set(case.who.identities) <= set(other.identities):
+    if other is not None and not (isinstance(case.who, Agent) and set(case.who.identities) <= set(other.identities)):
         return f"Agents may not {deed} another agent, since the person you work for could then sign alone."
     if not _is_stronger(case):
         return ""

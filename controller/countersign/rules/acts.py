@@ -11,7 +11,7 @@ from countersign.kube.document import Json, JsonObject, canonical, items, mappin
 from countersign.resources.digests import sha256
 from countersign.resources.pod_kinds import BUILT_IN
 from countersign.resources.types import Change, Target
-from countersign.rules.pods import CONTAINERS, POD
+from countersign.rules.pods import CONTAINERS, NOTES, POD, RESTARTED
 from countersign.rules.row import Case, variables
 from countersign.signatures.statement import change_lines, value_lines
 
@@ -24,31 +24,43 @@ def entering(case: Case) -> Access:
     """`exec` and `attach` are one act, whatever the command."""
     uid = text(case.read, "metadata", "uid")
     sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_account(case)}."
-    return _access(case, "exec", {"pod": uid}, (sentence,), uid)
+    return access(case, "exec", change("exec", {"pod": uid}, (sentence,)), uid)
 
 
 def token(case: Case) -> Access:
     audiences = sorted(items(case.request.object, "spec", "audiences"))
     sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_account(case)}."
     bound = {"account": case.account, "audiences": audiences, "seconds": HOUR}
-    return _access(case, "token", bound, (sentence, *value_lines([("audiences", audiences)])))
+    return access(case, "token", change("token", bound, (sentence, *value_lines([("audiences", audiences)]))))
 
 
 def running(case: Case) -> Access:
-    """Creating the workload and changing it to the same content are one act. Of a custom kind, the whole spec is signed."""
-    request = case.request
+    """Creating the workload and changing it to the same content are one act."""
+    bound, lines = workload(case)
     sentence = f"This workload would run the agent's program as {_account(case)}."
+    return access(case, "run", change("run", bound, (sentence, *lines)))
+
+
+def workload(case: Case, *, with_environment: bool = False) -> tuple[Json, tuple[str, ...]]:
+    """What is signed, and the same for people. Of a custom kind, it is the whole spec."""
+    request = case.request
     if request.resource not in BUILT_IN.get(request.group, ()):
         spec = {"spec": mapping(request.object, "spec")}
-        return _access(case, "run", spec, (sentence, *change_lines({}, spec)))
+        return spec, change_lines({}, spec)
     pod = POD.of(variables(request))
     # Without their names: the API server and other webhooks give what they add a random one.
     volumes = sorted(({key: value for key, value in each.items() if key != "name"} for each in items(pod, "volumes")), key=canonical)
     containers = [_program(each) for each in _containers(pod)]
-    bound = {"account": case.account, "containers": containers, "volumes": volumes, "privileges": mapping(pod, "securityContext")}
+    bound: Json = {"account": case.account, "containers": containers, "volumes": volumes, "privileges": mapping(pod, "securityContext")}
     shown = [pair for each in containers for pair in each.items()] + [("volume", part) for each in volumes for part in _parts(each)]
     shown += [("securityContext", bound["privileges"])] if bound["privileges"] else []
-    return _access(case, "run", bound, (sentence, *value_lines(shown)))
+    if with_environment:
+        bound["environment"] = [[*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)]
+        shown += [("env", [each.get("name", each) for each in given]) for given in bound["environment"] if given]  # values may be secret
+        if notes := {key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED}:
+            bound["annotations"] = notes
+            shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
+    return bound, value_lines(shown)
 
 
 def has_secrets(pod: JsonObject) -> bool:
@@ -78,7 +90,11 @@ def _account(case: Case) -> str:
     return f"the ServiceAccount {case.account[:200]}{may}"
 
 
-def _access(case: Case, deed: str, bound: JsonObject, lines: tuple[str, ...], uid: str = "") -> Access:
+def change(deed: str, bound: JsonObject, lines: tuple[str, ...]) -> Change:
+    return Change(new=f"sha256:{sha256({deed: bound})}", lines=lines)
+
+
+def access(case: Case, deed: str, signed: Change, uid: str = "") -> Access:
     request = case.request
     target = Target(request.group, request.version, f"{request.resource}/{deed}", request.target_name, request.namespace, uid)
-    return Access(target, Change(new=f"sha256:{sha256({deed: bound})}", lines=lines))
+    return Access(target, signed)

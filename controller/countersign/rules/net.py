@@ -7,15 +7,16 @@ Where the webhook cannot be asked, policies refuse the same requests instead:
 - on Gardener, for what a sleeping cluster needs to wake up (docs/clusters.md).
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from countersign.escalation.posture.strength import KUBE_SYSTEM, Strength, agent_accounts
+from countersign.escalation.posture.strength import KUBE_SYSTEM, Named, Strength, agent_accounts
 from countersign.kube.cel import literals
 from countersign.kube.document import Json
 from countersign.kube.terms import ALWAYS, NAMESPACE
 from countersign.policies.label import marked_kinds
+from countersign.policies.matching import is_human
 from countersign.policies.objects import (
     Guard,
     Rule,
@@ -33,7 +34,7 @@ from countersign.policies.shards import Shard
 from countersign.policies.webhooks import by_agents, entry
 from countersign.resources.guarded_kinds import DELETIONS, SHARED
 from countersign.resources.names import DOOR, UNANSWERED
-from countersign.resources.types import AgentIdentity, GroupResource, Mode, ProtectedEnvironment
+from countersign.resources.types import AgentIdentity, GroupResource, Mode, ProtectedEnvironment, ProtectFrom
 from countersign.rules.row import Known, Row
 from countersign.rules.table import DATA, MARKED, RULES, STATUSES
 
@@ -42,7 +43,7 @@ _LABELLED: Final = "agents-escalation"
 _NEAR: Final = "agents-credentials"
 _PODS: Final = "agents-pods"
 _ENTRIES: Final = dict.fromkeys(("pods/attach", "pods/exec"), _PODS) | dict.fromkeys(
-    ("configmaps", "secrets", "serviceaccounts/token", "pods/portforward"), _NEAR
+    ("configmaps", "secrets", "serviceaccounts", "serviceaccounts/token", "pods/portforward"), _NEAR
 )
 _KIND: Final = 'request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")'
 # The API server allows 100,000 characters in an expression. An entry has one for all its rows, a policy one for each.
@@ -73,30 +74,57 @@ def net(
     shards: Sequence[Shard],
     environments: Sequence[ProtectedEnvironment],
 ) -> Net:
+    people = list(_for_people(site, strength, shards, environments))
     if not shards:
-        return Net()
+        return Net(people)
     agents = {each for each in agent_accounts(identities) if each[0] not in site.agents_only} | {(each, "*") for each in site.agents_only}
-    known = Known(strength, agents, [kind for each in environments for kind in each.resources], _ENTRY_ROOM)
+    known = Known(strength, agents, [kind for each in environments for kind in each.resources], _ENTRY_ROOM, _trusted(environments))
+    clouds = {place for place, _ in known.cloud}
     placed = _placed(site, environments)
     entering = placed.pop(_PODS)
     # Only the webhook can read a pod, so it gets each `exec`. Older versions judge it at their own path, and leave a part to a policy.
     entries = [entry(site, _PODS, _rules(entering), by_agents(shards)) | ({} if site.older_webhooks else _door(site))]
     if site.older_webhooks:
-        placed[_NEAR] += [(replace(row, narrow=lambda known: known.one_of(known.strength.deep)), asks) for row, asks in entering]
+        placed[_NEAR] += [
+            (replace(row, narrow=lambda known: known.one_of(known.strength.deep | clouds)), asks) for row, asks in entering if not row.cloud
+        ]
     can_ask = not site.older_webhooks and len(shards) == 1 and len(shards[0].matches) <= _MOST_AGENTS
     enforced = any(each.mode is Mode.ENFORCE for each in environments)
     policies: list[Guard] = []
     for name, rows in placed.items():
         selectors = {
             "objectSelector": marked(site) if name == _LABELLED else {},
-            "namespaceSelector": in_namespaces({*strength.namespaces, *(place for place, _ in agents)}) if name == _NEAR else {},
+            "namespaceSelector": in_namespaces({*strength.namespaces, *clouds, *(place for place, _ in agents)}) if name == _NEAR else {},
         }
         asked, refused = ([], rows) if not can_ask else _for_gardener(rows) if site.sleeps else (rows, [])
         if asked:
             entries.append(_entry(site, name, asked, selectors, shards[0], known))
         if refused := [(row, asks) for row, asks in refused if enforced or row.in_audit]:
             policies += _policy(site, name, refused, selectors, shards, replace(known, room=_POLICY_ROOM))
-    return Net(entries, policies)
+    return Net([*entries, *people], policies)
+
+
+def _trusted(environments: Iterable[ProtectedEnvironment]) -> set[Named]:
+    return {(account.namespace, account.name) for each in environments for account in each.signed_accounts}
+
+
+def _for_people(site: Site, strength: Strength, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> Iterator[Json]:
+    """Entries for the cloud accounts of environments that hold people back. Kubelets and controllers never match."""
+    holding = [each for each in environments if each.protect_from is not ProtectFrom.AGENTS]
+    strict = _trusted(each for each in holding if each.mode is Mode.ENFORCE)
+    rows = [
+        (row, frozenset(_Ask(rule.group, kind, verb) for rule in row.on for kind in rule.resources for verb in rule.operations))
+        for row in RULES
+        if row.cloud
+    ]
+    others = [condition("not-an-agent", f"!({shards[0].matches})")] if len(shards) == 1 else []
+    for name, accounts in (("people-cloud", strict), ("people-cloud-trial", _trusted(holding) - strict)):
+        if accounts:
+            known, places = Known(strength, (), (), _ENTRY_ROOM, accounts), {place for place, _ in accounts}
+            meets = " || ".join(_meets(row, asks, rows, known) for row, asks in rows)
+            uses = condition("a-person-uses-a-cloud-account", f"{is_human()} && {known.one_of(places)} && [{_KIND}].exists(kind, {meets})")
+            made = entry(site, name, _rules(rows), [uses, *others], trial=accounts is not strict)
+            yield made | _door(site) | {"namespaceSelector": in_namespaces(places)}
 
 
 def _placed(site: Site, environments: Sequence[ProtectedEnvironment]) -> dict[str, list[tuple[Row, frozenset[_Ask]]]]:
@@ -118,7 +146,8 @@ def _placed(site: Site, environments: Sequence[ProtectedEnvironment]) -> dict[st
                 yield name if rule is MARKED else _ENTRIES.get(kind.resource, name), _Ask(kind.group, kind.resource, operation)
 
     placed: dict[str, list[tuple[Row, frozenset[_Ask]]]] = {name: [] for name in (_ANYWHERE, _LABELLED, _NEAR, _PODS)}
-    for row in RULES:
+    has_cloud = bool(_trusted(environments))
+    for row in (row for row in RULES if has_cloud or not row.cloud):
         found = [each for rule in row.on for each in asks(rule)]
         for name in {name for name, _ in found}:
             placed[name].append((row, frozenset(ask for place, ask in found if place == name)))

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from countersign.decision.classify import Access
-from countersign.decision.identify import Agent
+from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.strength import Named, Strength
@@ -18,10 +18,10 @@ from countersign.resources.types import GroupResource, Target
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """An agent's request, and what the webhook has read about it."""
+    """A request, and what the webhook has read about it."""
 
     request: Request
-    who: Agent
+    who: Agent | Human
     snapshot: Snapshot
     strength: Strength
     read: JsonObject | None = None
@@ -45,6 +45,8 @@ class Known:
     """The kinds that environments list."""
     room: int
     """The most characters of one list of names."""
+    cloud: Collection[Named] = ()
+    """The accounts that a cloud trusts, and whose use needs signatures."""
 
     def one_of(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
         """CEL: whether `text` is one of the names, of which `*` stands for all."""
@@ -77,6 +79,8 @@ class Row:
     """The ServiceAccount whose rights the agent would get. The variable `read` is the object that `reads` names."""
     in_audit: bool = False
     """Whether it also refuses while all environments are in Audit mode. Other rules only warn then."""
+    cloud: bool = False
+    """Whether it is only for an `account` that is registered as a cloud's. It then also applies to people who are held back."""
 
     def meets(self, request: Request) -> bool:
         part = f"/{request.subresource}" if request.subresource else ""

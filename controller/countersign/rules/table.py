@@ -3,6 +3,8 @@
 The API server only selects the requests that meet a row (rules/net.py). The webhook judges and records them (webhook/door.py).
 """
 
+from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from countersign.escalation.posture.bypasses import CERTIFICATES, RBAC
@@ -14,9 +16,9 @@ from countersign.policies.objects import Rule, rules_for
 from countersign.resources import pod_kinds
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import GroupResource, Target
-from countersign.rules import accounts, pods, rights
+from countersign.rules import accounts, cloud, pods, rights
 from countersign.rules.accounts import APPLY, KEEP_ACCOUNT, STRONGER
-from countersign.rules.row import Row
+from countersign.rules.row import Case, Finding, Row
 
 _CREATE, _UPDATE, _WRITE, _CONNECT = ("CREATE",), ("UPDATE",), ("CREATE", "UPDATE"), ("CONNECT",)
 _SNAPSHOTS: Final = (
@@ -50,7 +52,7 @@ def _loses_protection(finalizer: Term) -> Term:
     return matters & ~finalizer.among(NEW.at("metadata.finalizers", []))
 
 
-RULES: Final = (
+_FOR_AGENTS: Final = (
     # A controller would delete data for the agent.
     Row(
         "NewOwner",
@@ -246,5 +248,36 @@ RULES: Final = (
         judge=accounts.entering,
         reads=lambda request: Target("", "v1", "pods", request.name, request.namespace),
         account=named("read").at("spec.serviceAccountName", "default"),
+    ),
+)
+
+_SIGNED_ONLY: Final = f"{cloud.TRUSTED}, so its use needs signatures, and nobody can sign now. {_ASK}"
+
+
+def _for_the_cloud(name: str, judge: Callable[[Case], Finding], account: Term | None = None) -> Row:
+    """A row for the same requests as the row `name`."""
+    [row] = (each for each in _FOR_AGENTS if each.name == name)
+    account = account or row.account
+    narrow = cloud.is_trusted(account) if account and not row.reads else None
+    return replace(row, name=f"Cloud{name}", says=_SIGNED_ONLY, judge=judge, narrow=narrow, account=account, cloud=True)
+
+
+RULES: Final = (
+    *_FOR_AGENTS,
+    # The requester would get a role in a cloud.
+    _for_the_cloud("TokenSecret", cloud.lasting_token),
+    _for_the_cloud("Token", cloud.token),
+    replace(_for_the_cloud("Workload", cloud.workload), when=pods.RUNS_ANEW | pods.GAINS_NOTES),
+    _for_the_cloud("CustomWorkload", cloud.workload, pods.CUSTOM_ACCOUNT.equals("").then("default", pods.CUSTOM_ACCOUNT)),
+    _for_the_cloud("Exec", cloud.entering),
+    Row(
+        "CloudAnnotations",
+        [Rule("", ["serviceaccounts"], _WRITE)],
+        _SIGNED_ONLY,
+        IS_NEW.then(NEW.has("metadata.annotations"), changed("metadata.annotations")),
+        cloud.annotating,
+        cloud.is_trusted(NEW.at("metadata.name")),
+        account=NEW.at("metadata.name"),
+        cloud=True,
     ),
 )

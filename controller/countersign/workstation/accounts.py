@@ -13,7 +13,10 @@ _ALIKE: Final = 0.8
 
 def accounts_in(cluster: Cluster) -> frozenset[str] | None:
     """All ServiceAccounts, as NAMESPACE/NAME. None if this person may not list them. Raises KubectlError."""
-    found = list_if_allowed(cluster, "serviceaccounts", "--all-namespaces")
+    return names_of(list_if_allowed(cluster, "serviceaccounts", "--all-namespaces"))
+
+
+def names_of(found: Collection[JsonObject] | None) -> frozenset[str] | None:
     return None if found is None else frozenset(f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}" for each in found)
 
 
