@@ -29,6 +29,7 @@ _COMMANDS: Final = {
     "wait": "countersign.cli.wait:wait_command",
     "changes": "countersign.cli.changes:changes_command",
     "withdraw": "countersign.cli.withdraw:withdraw_command",
+    "cloud": "countersign.cli.cloud:cloud_command",
     "undo": "countersign.cli.undo:undo_command",
     "discard": "countersign.cli.discard:discard_command",
     "log": "countersign.cli.log:log_command",
@@ -39,7 +40,7 @@ _COMMANDS: Final = {
     "serve-page": "countersign.cli.processes:page_command",
 }
 """The module and function of each command. Only the module of the given command is loaded, so that `kubectl countersign` starts quickly."""
-_PARTS: Final = {"add": ("reviewer", "agent"), "log": ("show", "verify")}
+_PARTS: Final = {"add": ("reviewer", "agent", "cloud-account"), "log": ("show", "verify")}
 """Commands that have subcommands."""
 
 _USAGE: Final = """\
@@ -62,9 +63,10 @@ People who run agents:
   {program} kubeconfig AGENT   print a kubeconfig for an agent
   {program} wait NAME -- CMD   wait until people have signed, then send the refused command once
   {program} withdraw NAME      end a change request that you or your agent no longer want
+  {program} cloud NAME -- CMD  run Terraform or another command with a signed login to a cloud
 
 Platform teams:
-  {program} add                register a reviewer with their keys, or an agent with its account
+  {program} add                register a reviewer with their keys, an agent, or an account that a cloud trusts
   {program} protect            say how many people must sign for a namespace
   {program} doctor             check whether protection is in force, and which problems are open
   {program} changes            list what agents deleted, changed and made

@@ -64,7 +64,7 @@ def review(metrics: PrometheusMetrics, size: Size = SIZES["countersign"]) -> Rev
     outside = Outside(memory, AtOnce(memory), clock, log, metrics, WireParsers())
     judge = Judge(outside.parsers, Terms(cool_off=timedelta(hours=1), our_namespace="countersign"))
     requests = ApiRequests(MemoryApi(world=world), lambda: log.position)
-    door = Door(outside.live, LiveStrengths(WorldRights(world), ApiAccess(MemoryApi(world=world))))
+    door = Door(outside.live, LiveStrengths(WorldRights(world), ApiAccess(MemoryApi(world=world))), outside.clock)
     return Review(outside, judge, Opening(requests, ttl=timedelta(hours=24), bounds=Bounds(100_000), remember=timedelta(minutes=1)), door)
 
 

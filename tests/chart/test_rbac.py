@@ -18,6 +18,7 @@ from countersign.resources.profile import Profile
 from countersign.resources.types import AgentIdentity, Meta, ProtectedEnvironment, ProtectFrom, Reviewer, Subject, SubjectKind
 from countersign.tampering.stand_in import stand_ins
 from tests.chart.rendering import NAMESPACE, Chart
+from tests.support.cloud import DEPLOYER
 from tests.support.objects import KIRO
 from tests.support.rights import rights
 
@@ -167,7 +168,7 @@ def test_the_operator_changes_its_own_guards_and_no_others(chart: Chart, monkeyp
         AgentIdentity(Meta(f"agent-{number}"), (Subject(SubjectKind.SERVICE_ACCOUNT, f"a{number}", "agents"),), ("alice",))
         for number in range(MAX_SHARDS)
     ]
-    environment = ProtectedEnvironment(Meta("default"), ProtectFrom.EVERYONE, own_work=timedelta(hours=1))
+    environment = ProtectedEnvironment(Meta("default"), ProtectFrom.EVERYONE, own_work=timedelta(hours=1), cloud_accounts=(DEPLOYER,))
     site = Site("uid", NAMESPACE, "", b"", mutating=True, profile=Profile.HARDENED, jail=True)
     wanted = guards(site, identities, [environment], [Reviewer(Meta("bob"), ("bob@example.com",), (), ())])
     compiled = {

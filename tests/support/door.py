@@ -10,7 +10,7 @@ from countersign.escalation.posture.strength import AT_LEAST
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.operator import guards as compiling
 from countersign.webhook.door import Door
-from tests.support.objects import snapshot
+from tests.support.objects import NOW, snapshot
 from tests.support.replicas import at_once
 
 SIGNABLE = "Waits for signatures: tell the person you work for."
@@ -28,7 +28,7 @@ class Built(tuple):  # noqa: SLOT001  # it has attributes
         about = (ask.group, "v1", resource, part, ask.namespace, ask.name)
         request = Request("1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run)
         outside = _Outside(self, ask)
-        found = at_once(Door(outside, outside).judge(request, timeout=60))
+        found = at_once(Door(outside, outside, outside).judge(request, timeout=60))
         return found.message if isinstance(found, Answer) else f"{SIGNABLE} {found.access.change.lines[0]}"
 
 
@@ -42,6 +42,9 @@ def guards(site, identities, environments, reviewers=(), strength=AT_LEAST):
 class _Outside:
     built: Built
     ask: object
+
+    def now(self):
+        return NOW
 
     async def look(self, *_, **__):
         return Look(self.built.snapshot, None, {})

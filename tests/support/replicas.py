@@ -110,7 +110,7 @@ class Replica:
         self.authorizing = Authorizing(self.state, self.clock, self.log, AccessCounters(self.metrics.registry), our_namespace="countersign")
         api.answers["subjectaccessreviews"] = lambda review: {"status": {"allowed": WorldRights(world).allow(review["spec"])}}
         self.rights = WorldRights(world)
-        door = Door(self.live, LiveStrengths(self.rights, ApiAccess(api)))
+        door = Door(self.live, LiveStrengths(self.rights, ApiAccess(api)), outside.clock)
         self.review = Review(outside, judge, Opening(self.requests, ttl=ttl, bounds=Bounds(most), remember=MINUTE), door)
 
     def ask(self, request: Request, *, seconds: float = 8.0, rules: bool = False) -> Answer:

@@ -131,7 +131,7 @@ spec:
                     items:
                       maxLength: 512
                       type: string
-                    maxItems: 32
+                    maxItems: 128
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object

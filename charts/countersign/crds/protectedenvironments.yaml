@@ -337,6 +337,76 @@ spec:
                 - group
                 - resource
                 x-kubernetes-list-type: map
+              cloudAccounts:
+                description: 'ServiceAccounts that a cloud trusts. Their tokens, workloads, pods and annotations need signatures: for agents,
+                  and for people whom this environment holds back.'
+                items:
+                  description: A ServiceAccount whose tokens a cloud accepts.
+                  properties:
+                    namespace:
+                      description: The namespace of the ServiceAccount.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
+                        message: write small letters and digits, with '-' only between them, and no blanks
+                    name:
+                      description: The name of the ServiceAccount.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
+                        message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only
+                          between them, and no blanks'
+                    role:
+                      description: 'Who it is there: the ARN of an AWS role, the address of a Google service account, or TENANT-ID/CLIENT-ID for
+                        Azure.'
+                      maxLength: 256
+                      type: string
+                      x-kubernetes-validations:
+                      - rule: self.matches("^(arn:aws[-a-z]*:iam::[0-9]{12}:role/[!-~]+|[-a-z0-9]+@[-.a-z0-9]+[.]gserviceaccount[.]com|[-0-9a-fA-F]{36}/[-0-9a-fA-F]{36})$")
+                        message: write the ARN of an AWS role, the address of a Google service account, or TENANT-ID/CLIENT-ID for Azure
+                    audience:
+                      description: The audience that the cloud expects in a token.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    session:
+                      description: The longest session that the cloud gives for a token. Reviewers rely on it.
+                      maxLength: 24
+                      type: string
+                      x-kubernetes-validations:
+                      - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
+                        message: write a duration such as 30m, 24h or 7d
+                      - message: must be longer than zero
+                        rule: self.matches('[1-9]')
+                    useWithin:
+                      maxLength: 24
+                      type: string
+                      x-kubernetes-validations:
+                      - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
+                        message: write a duration such as 30m, 24h or 7d
+                      - message: must be longer than zero
+                        rule: self.matches('[1-9]')
+                      description: 'How long signatures buy new tokens. Left out: 1h.'
+                    unsigned:
+                      type: boolean
+                      description: Nobody has to sign. Only for a role that can delete nothing.
+                  required:
+                  - namespace
+                  - name
+                  - role
+                  - audience
+                  - session
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - namespace
+                - name
+                x-kubernetes-list-type: map
               whenAgentsCanImpersonate:
                 enum:
                 - Report

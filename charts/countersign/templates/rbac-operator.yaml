@@ -137,6 +137,7 @@ rules:
   - countersign-stand-in-everyone-inside
   - countersign-stand-in-own
   - countersign-stand-in-people
+  - countersign-stand-in-people-cloud
   - countersign-stand-in-people-inside
   verbs: [patch, delete]
 # The policies for all marks, and their bindings.

@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Final
 
 from countersign.cli.add_agent import agent_command
+from countersign.cli.add_cloud_account import cloud_account_command
 from countersign.cli.change_requests import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, items, mapping, text
@@ -40,7 +41,7 @@ _REVIEWER_EXAMPLES: Final = """\
 def add_command(arguments: Sequence[str]) -> int:
     """The first argument says what to add."""
     what, *rest = arguments
-    return _reviewer_command(rest) if what == "reviewer" else agent_command(rest)
+    return {"reviewer": _reviewer_command, "agent": agent_command, "cloud-account": cloud_account_command}[what](rest)
 
 
 def _reviewer_command(arguments: Sequence[str]) -> int:

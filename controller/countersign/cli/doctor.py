@@ -17,9 +17,10 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.words import listed
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
-from countersign.workstation.accounts import absent_accounts, accounts_in
+from countersign.workstation.accounts import absent_accounts, names_of
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.autorun.coverage import coverage
+from countersign.workstation.cloud_accounts import open_doors
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once, list_if_allowed
 from countersign.workstation.terminal import Terminal, bold, green, red, yellow
 
@@ -103,9 +104,10 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         partial(list_if_allowed, cluster, "deployments.apps", "--all-namespaces", "--selector=app.kubernetes.io/part-of=countersign"),
         partial(list_if_allowed, cluster, "daemonsets.apps", "--all-namespaces"),
         partial(_listed, cluster, f"changerequests.{GROUP}", "--field-selector=status.outcome=Approved"),
-        partial(accounts_in, cluster),
+        partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
-    namespaces, bindings, leases, deployments, collectors, approved, accounts = others
+    namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
+    accounts = names_of(service_accounts)
     # Not that of the Lease: agents could write one with its name elsewhere.
     own_namespace = next((text(subject, "namespace") for each in bindings or () for subject in items(each, "subjects")), "countersign")
     avoid = {own_namespace, *(text(request, "spec", "target", "name") for request in approved)}
@@ -129,6 +131,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *_bypasses(identities),
         *_history(identities, store_of(own_namespace)),
         *_accounts(environments),
+        *(Finding(State.CHECK, *each) for each in open_doors(service_accounts or (), environments, namespaces or ())),
         _collected(collectors, own_namespace),
     ]
 

@@ -8,6 +8,7 @@ from countersign.decision.identify import Actor, Agent, Human, Machine, matches_
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import UnableError
+from countersign.resources.cloud import CloudAccount
 from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
 from countersign.resources.profile import Profile
@@ -66,10 +67,25 @@ def losing(relabelling: Relabelling, snapshot: Snapshot) -> Environments:
 
 
 def guarding(namespace: str, snapshot: Snapshot) -> Environments:
-    """The environments whose people sign for the use of an account: those of its namespace, else `default`, else all that enforce."""
+    """The environments whose people sign for the use of an account: those of its namespace, else `default`, else all that enforce.
+
+    Also those that list a cloud account there.
+    """
     everything = tuple(snapshot.environments.values())
     choices = (_around(namespace, snapshot), _with_default((), snapshot))
-    return next((each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything)
+    found = next((each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything)
+    return (*found, *(e for e in listing(namespace, snapshot) if e not in found))
+
+
+def listing(namespace: str, snapshot: Snapshot, name: str = "") -> Environments:
+    """The environments that demand signatures for this cloud account, or for any of the namespace."""
+    with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
+    return tuple(e for e in with_any if any(each.namespace == namespace and name in ("", each.name) for each in e.signed_accounts))
+
+
+def cloud_accounts(namespace: str, name: str, snapshot: Snapshot) -> list[CloudAccount]:
+    """The entries of one account that demand signatures."""
+    return [each for e in listing(namespace, snapshot) for each in e.signed_accounts if (each.namespace, each.name) == (namespace, name)]
 
 
 def hold(environments: Environments, who: Actor, user: UserInfo) -> Hold:

@@ -147,7 +147,7 @@ def holding(
         case Relabelling():
             return hold(losing(change, snapshot), who, user)
         case Access(target=target):
-            return Hold(guarding(target.namespace, snapshot), ())
+            return hold(guarding(target.namespace, snapshot), who, user)
         case Setting():
             raise TypeError("settings have rules of their own")
 

@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.decision.confirmation import accepts, check_confirmer, confirmed, confirmer
+from countersign.decision.coverage import cloud_accounts
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.needless import environments_now
 from countersign.decision.request import Operation, UserInfo
@@ -27,7 +28,7 @@ from countersign.decision.votes import (
     prove,
     sponsors_now,
 )
-from countersign.resources.names import OUTDATED
+from countersign.resources.names import LOGIN, OUTDATED
 from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.types import Approval, ChangeRequest, Losses, ProtectedEnvironment, Requester
 from countersign.resources.usernames import folded
@@ -182,6 +183,8 @@ def tally(
         quorum_at = confirmation.at
     window = min((each.use_within for each in tallies), default=timedelta(hours=1))
     window = min(window, timedelta(hours=1)) if request.target.is_access else window
+    if request.target.resource == LOGIN:
+        window = min((each.use_within for each in cloud_accounts(request.target.namespace, request.target.name, snapshot)), default=window)
     return Tally(
         votes=tuple(votes.values()),
         required=required,

@@ -29,6 +29,7 @@ _NO_KEY: Final = object()
 def of_environment(old: ProtectedEnvironment, new: ProtectedEnvironment, taken_over: Collection[str] = ()) -> tuple[str, ...]:
     """What the change would weaken, one phrase each. `taken_over`: namespaces that it may exclude."""
     excluded = [name for name in new.exclude if name not in old.exclude and name not in taken_over]
+    freed = [str(was) for was in old.signed_accounts if not any(each.holds_like(was) for each in new.cloud_accounts)]
     rules = (
         ("fewer namespaces may match its selector", not widens(old.selector, new.selector)),
         (f"it no longer covers {listed(excluded, _NAMED)}, unless another environment does", bool(excluded)),
@@ -45,6 +46,7 @@ def of_environment(old: ProtectedEnvironment, new: ProtectedEnvironment, taken_o
         ("what people sign away is kept for a shorter time", new.keep_deleted < old.keep_deleted),
         ("people confirm their own changes, in place of signatures", new.people_confirm and not old.people_confirm),
         ("fewer kinds are guarded", _adds(new.resources, old.resources)),
+        (f"the cloud account {listed(freed, _NAMED)} is removed, or has other terms", bool(freed)),
         ("registration opens again", old.registration is Registration.CLOSED and new.registration is not Registration.CLOSED),
         (LIFTS, lifts_lockdown(old, new)),
     )

@@ -54,7 +54,7 @@ def webhook_configuration(
 ) -> Guard:
     """The object named `countersign`. `rules`: the entries for the table of rules."""
     entries = [_agents(site, index, shard, environments) for index, shard in enumerate(shards)]
-    entries += [*_written(site, shards, environments), *rules] if shards else []
+    entries += [*_written(site, shards, environments), *rules] if shards else rules
     entries += _people(site, shards, environments)
     entries += [*_own(site, environments), _approvals(site), _heartbeat(site)]
     return configuration(site, entries)

@@ -105,7 +105,7 @@ def build_webhook(settings: Settings) -> Webhook:
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
         review=Review(
-            replace(outside, history=history), judge, opening, Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)))
+            replace(outside, history=history), judge, opening, Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)), clock)
         ),
         history=history,
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},

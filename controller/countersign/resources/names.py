@@ -65,6 +65,9 @@ HOME: Final = "https://github.com/ORGANISATION/countersign"
 MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
 """Where people read the manual: on the web, or in their checkout if nobody has published this tree."""
 
+LOGIN: Final = "serviceaccounts/login"
+"""The target's resource in a change request for tokens of a cloud account."""
+
 DOOR: Final = "/rules"
 """The webhook's path for requests that meet a row of rules/table.py."""
 UNANSWERED: Final = "/nothing-was-changed/countersign-does-not-answer/tell-a-human"

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final
 
+from countersign.resources.cloud import CloudAccount
 from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.usernames import folded
 
@@ -211,6 +212,12 @@ class ProtectedEnvironment:
     glass: Glass | None = None
     keep_deleted: timedelta = KEEP_DELETED
     people_confirm: bool = False
+    cloud_accounts: tuple[CloudAccount, ...] = ()
+
+    @property
+    def signed_accounts(self) -> tuple[CloudAccount, ...]:
+        """The cloud accounts whose use needs signatures."""
+        return tuple(each for each in self.cloud_accounts if not each.unsigned)
 
     def covers(self, namespace: str, labels: Mapping[str, str]) -> bool:
         return namespace not in self.exclude and self.selector.matches(labels)

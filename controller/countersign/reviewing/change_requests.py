@@ -18,7 +18,7 @@ _CONFIRMING: Final = re.compile(
 )
 """Matches the lines of a change that registers a person, or a key, for that person's own changes alone."""
 
-_VERBS: Final = {"UPDATE": "Change", "exec": "Enter", "token": "Get a token of"}
+_VERBS: Final = {"UPDATE": "Change", "exec": "Enter", "token": "Get a token of", "login": "Log in to a cloud as"}
 _OTHER_KINDS: Final = {
     "pods": "pod",
     "serviceaccounts": "ServiceAccount",

@@ -30,6 +30,7 @@ from countersign.reviewing.change_requests import (
     signed_of,
     time_left,
 )
+from countersign.reviewing.cloud import last_moment
 from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
 from countersign.reviewing.gravity import is_protected, use_of
 
@@ -109,6 +110,7 @@ def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
         unseen = "a part of this change, which you cannot read here: reject it, and ask for smaller changes"
         yield Fact("Left out", [unseen] if any(map(LEFT_OUT.search, lines)) and operation != "DELETE" else [], grave=True)
         yield Fact("Allows", lines[:1], grave=True) if is_access(request) else Fact("Change", lines)
+        yield Fact("Login ends", last_moment(request, now), grave=True)
         return
     review = mapping(request, "status", "review")
     seen = f" (seen {ago(parse_time(text(review, 'at')), now)})" if text(review, "inUse") else ""

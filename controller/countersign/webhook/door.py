@@ -8,11 +8,15 @@ from countersign.cluster_state.views import LiveLook, Question
 from countersign.decision import refusal
 from countersign.decision.answer import Answer, Reason
 from countersign.decision.classify import Access
+from countersign.decision.coverage import hold, listing
 from countersign.decision.decide import Permit, Withhold
-from countersign.decision.identify import Agent
+from countersign.decision.emergency import glass_is_broken
+from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.strength import AT_LEAST
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
+from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import Mode, Target
@@ -42,7 +46,8 @@ def refused_at_once(request: Request, snapshot: Snapshot) -> Answer | None:
 
 
 class Door:
-    def __init__(self, live: LiveLook, strengths: LiveStrengths) -> None:
+    def __init__(self, live: LiveLook, strengths: LiveStrengths, clock: Clock) -> None:
+        self._clock = clock
         self._live = live
         self._strengths = strengths
 
@@ -60,11 +65,14 @@ class Door:
         if not rows:  # a newer operator may know more rules
             answer = refusal.unknown(f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry.")
             return with_context(request, snapshot, Withhold(Reason.UNKNOWN), answer=answer)
+        if not listing(request.namespace, snapshot):
+            rows = [row for row in rows if not row.cloud]
         who = agent_of(request.user, snapshot)
         if who is None:
-            return with_context(request, snapshot, Permit(Reason.NOT_HELD))
+            return await self._of_others(request, next((row for row in rows if row.cloud), None), snapshot, timeout)
         if refused := refused_at_once(request, snapshot):
             return refused
+        signable = None
         for row in rows:
             match await self._finding(row, request, who, snapshot, timeout):
                 case str() as sentence:
@@ -72,19 +80,46 @@ class Door:
                 case Access() if not isinstance(snapshot.directory.identify(request.user), Agent):
                     return _against(request, snapshot, row, _UNREGISTERED)
                 case Access() as access:
-                    return Signable(row.name, access, snapshot)
+                    signable = Signable(row.name, access, snapshot)  # the last counts: a cloud's role is graver
                 case None:
                     continue
-        return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
+        return signable or with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
+
+    async def _of_others(self, request: Request, row: Row | None, snapshot: Snapshot, timeout: float) -> Answer | Signable:
+        """People are held by the environments that list a cloud account. Machines go on with what has passed."""
+        who = snapshot.directory.identify(request.user)
+        if row is None or row.judge is None or not isinstance(who, Human):
+            return with_context(request, snapshot, Permit(Reason.NOT_HELD))
+        case = await self._case(row, request, who, snapshot, timeout)
+        account = "" if row.reads and case.read is None else case.account  # a missing pod may come at any moment, under any account
+        held = hold(listing(request.namespace, snapshot, account), who, request.user)
+        finding = row.judge(case) if held.environments else None
+        if finding is None:
+            permit = Permit(Reason.EXCEPTED if held.excepted else Reason.NOT_HELD, held.excepted)
+        elif all(each.mode is Mode.AUDIT for each in held.environments):
+            permit = Permit(Reason.AUDIT, held.environments)
+        elif isinstance(finding, Access):
+            return Signable(row.name, finding, snapshot)
+        elif glass_is_broken(snapshot, self._clock.now()):
+            permit = Permit(Reason.GLASS_BROKEN, held.environments)
+        else:
+            return _against(request, snapshot, row, finding)
+        return with_context(request, snapshot, permit)
+
+    async def _case(self, row: Row, request: Request, who: Agent | Human, snapshot: Snapshot, timeout: float) -> Case:
+        read = await self._live.target(row.reads(request), timeout=timeout) if row.reads else None
+        return Case(request, who, snapshot, AT_LEAST, read, row.account.of(variables(request, read)) if row.account else "")
 
     async def _finding(self, row: Row, request: Request, who: Agent, snapshot: Snapshot, timeout: float) -> Finding:
         if row.judge is None:
             return row.says
-        read = await self._live.target(row.reads(request), timeout=timeout) if row.reads else None
-        account = row.account.of(variables(request, read)) if row.account else ""
+        case = await self._case(row, request, who, snapshot, timeout)
+        account = case.account
         if row.account and not account:
             return None
-        case = Case(request, who, snapshot, await self._strengths.of(snapshot), read, account)
+        if row.cloud:
+            return row.judge(case) if listing(request.namespace, snapshot, account) else None
+        case = replace(case, strength=await self._strengths.of(snapshot))
         finding = row.judge(case)
         if isinstance(finding, str) or not account or agent_of(user_of(request.namespace, account), snapshot):
             return finding

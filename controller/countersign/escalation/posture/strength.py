@@ -114,7 +114,7 @@ class Strength:
     inside: frozenset[str] = frozenset()
     roles: frozenset[Named] = frozenset()
     far: frozenset[str] = frozenset({KUBE_SYSTEM})
-    """The `deep` namespaces, and those with a stronger account that holds a direct bypass. No signature opens a stronger account there."""
+    """The `deep` namespaces, and those with a cloud account or a stronger account that holds a direct bypass. No signature opens a stronger account there."""
 
     def has(self, namespace: str, name: str) -> bool:
         return not self.accounts.isdisjoint({(namespace, name), (namespace, ANY), EVERY})
@@ -173,12 +173,17 @@ class _Search:
 
 
 def strength(
-    roles: Mapping[RoleRef, Sequence[PolicyRule]], bindings: Iterable[Binding], agents: Directory, listed: Iterable[GroupResource] = ()
+    roles: Mapping[RoleRef, Sequence[PolicyRule]],
+    bindings: Iterable[Binding],
+    agents: Directory,
+    listed: Iterable[GroupResource] = (),
+    cloud: Collection[str] = (),
 ) -> Strength:
-    """Computes it from all roles and bindings of the cluster."""
+    """Computes it from all roles and bindings of the cluster. `cloud`: namespaces with a cloud account, which others could take over."""
     rights = (*grave(listed), *LEADING)
     given = {ref: role for ref, rules in roles.items() if (role := role_of(tuple(rules), rights)) is not None}
     search = _Search(given, agents, {right: place for place, right in reversed(list(enumerate(rights)))})
+    search.namespaces.update(cloud)
     relevant = [binding for binding in bindings if binding.role in given]
     before = -1
     while len(search.namespaces) != before:
@@ -190,7 +195,7 @@ def strength(
     deep = frozenset({KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.reaches_out)})
     bypassing = {account for binding in relevant if role_of(tuple(roles[binding.role]), DIRECT) for account in _accounts(binding)}
     return Strength(
-        far=deep | {namespace for namespace, _ in bypassing & search.found.keys()},
+        far=deep | {*cloud} | {namespace for namespace, _ in bypassing & search.found.keys()},
         found=tuple(found),
         accounts=BUILT_IN | search.found.keys(),
         namespaces=namespaces,

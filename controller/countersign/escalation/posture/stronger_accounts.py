@@ -44,7 +44,8 @@ class Strengths:
                 return UNREADABLE
             raise UnableError("Roles and bindings are still being listed.")
         listed = [kind for environment in environments for kind in environment.resources]
-        found = await asyncio.to_thread(strength, *known, Directory(identities, ()), listed)
+        cloud = {account.namespace for environment in environments for account in environment.signed_accounts}
+        found = await asyncio.to_thread(strength, *known, Directory(identities, ()), listed, cloud)
         self._last = (key, found)
         return found
 

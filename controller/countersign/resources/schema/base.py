@@ -16,6 +16,7 @@ from pydantic_core import ErrorDetails
 from countersign.kube import durations, times
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import WireError
+from countersign.resources.cloud import ROLE_FORMS, ROLES
 from countersign.resources.names import API_VERSION, GROUP
 from countersign.resources.types import Meta
 
@@ -29,6 +30,7 @@ LABEL_VALUE: Final = "^([A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?)?$"
 WORD: Final = "^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$"
 DIGEST: Final = "^(sha256:[0-9a-f]{64})?$"
 LIST_LINE: Final = "^[0-9a-f]{64}  [a-z0-9][-.a-z0-9]*$"
+CLOUD_ROLE: Final = f"^({'|'.join(ROLES.values())})$"
 ONE_LINE: Final = "^[[:space:]]*.+[[:space:]]*$"
 
 SHAPES: Final[Mapping[str, str]] = {
@@ -41,6 +43,7 @@ SHAPES: Final[Mapping[str, str]] = {
     WORD: "write letters and digits, with '-', '.' and '_' only between them, and no blanks",
     DIGEST: "write sha256: and 64 hex digits",
     LIST_LINE: "write a line of the signed list: what sha256sum prints for a file that has a change request's statement and its name",
+    CLOUD_ROLE: f"write {ROLE_FORMS}",
     ONE_LINE: "give the one line of the .pub file, and each key an entry of its own (`ssh-keygen -i -f FILE` prints that line of a file of "
     "PuTTY's); a private key that was sent here counts as leaked",
     durations.PATTERN: "write a duration such as 30m, 24h or 7d",

@@ -65,7 +65,7 @@ class ChangeModel(Closed):
     new: Annotated[_Digest, Field(description="Digest of the object as it would be (UPDATE, CREATE).")] = ""
     lines: Annotated[
         tuple[Annotated[str, Field(max_length=512)], ...],
-        Field(max_length=32, description="The same for people: one change a line.", json_schema_extra=ATOMIC),
+        Field(max_length=128, description="The same for people: one change a line.", json_schema_extra=ATOMIC),
     ] = ()
 
 

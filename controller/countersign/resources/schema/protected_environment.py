@@ -34,6 +34,7 @@ from countersign.resources.schema.base import (
     read,
     rule,
 )
+from countersign.resources.schema.cloud import CloudAccountModel
 from countersign.resources.types import (
     KEEP_DELETED,
     ApprovalRules,
@@ -244,6 +245,15 @@ class ProtectedEnvironmentSpec(Closed):
             json_schema_extra=list_map("group", "resource"),
         ),
     ] = ()
+    cloud_accounts: Annotated[
+        tuple[CloudAccountModel, ...],
+        Field(
+            max_length=256,
+            description="ServiceAccounts that a cloud trusts. Their tokens, workloads, pods and annotations need signatures: "
+            "for agents, and for people whom this environment holds back.",
+            json_schema_extra=list_map("namespace", "name"),
+        ),
+    ] = ()
     when_agents_can_impersonate: Annotated[
         Literal["Report", "Widen"] | None,
         Field(description="Has no effect. Set protectFrom to also hold back the people and accounts that an agent could impersonate."),
@@ -325,6 +335,7 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
         approvals=spec.approvals.rules(),
         registration=spec.registration,
         resources=tuple(GroupResource(each.group, each.resource) for each in spec.resources),
+        cloud_accounts=tuple(each.account() for each in spec.cloud_accounts),
         lockdown_lifted=spec.lockdown_lifted or "",
         lockdown=_lockdown(obj),
         glass=spec.glass.glass() if spec.glass else None,
