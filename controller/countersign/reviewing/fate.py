@@ -56,12 +56,7 @@ def fate_of(request: JsonObject, now: datetime) -> Fate | None:
         used = items(request, "status", "review", "secrets")
         secrets = f"all its Secrets, among them {' and '.join(used[:2])}" if used else "any Secrets (not counted)"
         lost += [secrets, "any accounts, policies, Jobs and custom resources"]
-    return Fate(
-        [*lost, *_unseen(request, lost)],
-        back,
-        back_until(said, outcome_of(request), now),
-        ,
-    )
+    return Fate([*lost, *_unseen(request, lost)], back, back_until(said, outcome_of(request), now))
 
 
 def _unseen(request: JsonObject, lost: Sequence[str]) -> list[str]:
