@@ -17,6 +17,7 @@ from countersign.decision.answer import Answer
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import Full
+from countersign.decision.road import Closed
 from countersign.decision.setting_validation import check_environment
 from countersign.escalation.authorizer.rule import Access, Deny, authorize
 from countersign.operator.guards import guards
@@ -43,6 +44,7 @@ CASE = refusal.Case(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 ANSWERS = {
     refusal.pending: (refusal.pending(CASE, REQUEST, None), refusal.pending(replace(CASE, who=Human("dave", "")), REQUEST, None)),
     refusal.rejected: (refusal.rejected(CASE, REQUEST, "bob rejected it", NOW),),
+    refusal.road_closed: tuple(map(refusal.road_closed, (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)))),
     refusal.not_kept: (refusal.not_kept(CASE, REQUEST, ("pv-1",)),),
     refusal.dry_run: (refusal.dry_run(CASE, 1, ""),),
     refusal.limited: (refusal.limited(CASE, Full("kiro", 1, (REQUEST,))),),

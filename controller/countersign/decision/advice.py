@@ -46,7 +46,7 @@ def advice(request: Request, waiting: ChangeRequest, facts: Facts) -> Advice:
         return Advice(by_touch=by_touch)
     deletes = request.operation is Operation.DELETE
     job = _STOP if stops(request) else _FILE if deletes and _APPLIED in change.annotations else ""
-    return Advice(_is_further(waiting, facts), (_whose(change, facts), job), _for_helm(change) if deletes else (), by_touch)
+    return Advice(_is_further(waiting, facts), (_whose(change, facts), job), for_helm(change) if deletes else (), by_touch)
 
 
 def _whose(deletion: Deletion, facts: Facts) -> str:
@@ -74,7 +74,7 @@ def _is_further(waiting: ChangeRequest, facts: Facts) -> bool:
     )
 
 
-def _for_helm(deletion: Deletion) -> tuple[str, ...]:
+def for_helm(deletion: Deletion) -> tuple[str, ...]:
     target = deletion.target
     if _RELEASE not in deletion.annotations or not _PLAIN.fullmatch(target.name):
         return ()

@@ -17,6 +17,7 @@ from countersign.decision.answer import Answer, Reason
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import Full
 from countersign.decision.quorum import Standing
+from countersign.decision.road import Closed
 from countersign.kube.words import listed
 from countersign.resources.guarded_kinds import KINDS
 from countersign.resources.names import ANNOTATION_REASON, GROUP, MANUAL
@@ -126,6 +127,18 @@ def rejected(case: Case, request: ChangeRequest, sentence: str, until: datetime 
         f"{sentence}.{again} Do not try another route: people do not want the change itself.",
         f"Rejected by a human. The reason, and what to do instead: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
+
+
+def road_closed(closed: Closed, helm: Sequence[str] = ()) -> Answer:
+    """One line, and the same for each object, so that kubectl shows its warning once."""
+    name = closed.request.meta.name
+    if closed.until is None:
+        outcome, line = "Pending", f"WAITING FOR HUMAN SIGNATURES: {name}. Until then, end nothing that others made there. Report it."
+    else:
+        outcome, words = ("Rejected", "REJECTED BY A HUMAN") if closed.rejected else ("Refused", "WITHDRAWN BY YOU")
+        line = f"{words}: {name}. End nothing that others made there (until {_minute(closed.until)}). Report it and stop."
+    answer = _refusal(Reason.AFTER_REFUSAL, _causes(outcome, name, human=True), line)
+    return replace(answer, warnings=(*answer.warnings, *(f"countersign: {each}" for each in helm)))
 
 
 def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) -> Answer:

@@ -6,12 +6,10 @@
 
 import asyncio
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Protocol
 
-from countersign.audit.record import DecisionLog, decision
-from countersign.cluster_state.views import LiveLook, Look, Question, State
+from countersign.cluster_state.views import Look, Question
 from countersign.decision import refusal
 from countersign.decision.advice import advice
 from countersign.decision.answer import Answer, Reason
@@ -36,41 +34,23 @@ from countersign.decision.earlier import ended_before
 from countersign.decision.emergency import lockdown_in
 from countersign.decision.identify import Agent
 from countersign.decision.limits import Full
-from countersign.decision.quorum import check, standing
-from countersign.decision.replicas import check_target
+from countersign.decision.quorum import standing
 from countersign.decision.request import Request
 from countersign.decision.retention import POLICY, claims_of, dropped
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.votes import ApprovalRefused
-from countersign.kube.api import Clock
 from countersign.kube.document import text
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.resources.guarded_kinds import KINDS, NAMESPACES
-from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.types import ChangeRequest, Losses, Target
 from countersign.webhook.annotations import saying, with_context
 from countersign.webhook.door import Door, by_rule, refused_at_once
-from countersign.webhook.evaluate import Judge, Judged, Parsers, is_forbidden, must_be_kept, needs_count, question
+from countersign.webhook.evaluate import Judge, Judged, is_forbidden, must_be_kept, needs_count, question
 from countersign.webhook.just_signed import JustSigned
+from countersign.webhook.new_approvals import NewApprovals
 from countersign.webhook.open_change_request import Opening, required_signatures
-from countersign.webhook.recorder import Recorder
-
-
-class Metrics(Protocol):
-    def decided(self, *, allowed: bool, reason: str, seconds: float) -> None: ...
-
-    def unrecorded(self) -> None:
-        """A decision could not be recorded, and was refused for it."""
-
-    def refused_by(self, rule: str) -> None: ...
-
-    def would_refuse(self, environments: Iterable[str]) -> None:
-        """A change is allowed only because these environments are in Audit mode."""
-
+from countersign.webhook.outside import LOOK_SECONDS, Outside
 
 _log = logging.getLogger(__name__)
-
-_LOOK_SECONDS = 5.0
 
 _WRITE_SECONDS = 3.0
 
@@ -78,19 +58,6 @@ _ALTHOUGH_HELD = frozenset({Reason.OWN_WORK, Reason.APPROVED, Reason.CONFIRMED, 
 """Why a change passes although an environment that enforces holds the requester back."""
 
 _ATTEMPTS = 4  # the most looks for one decision; each may find that more must be read
-
-
-@dataclass(frozen=True, slots=True)
-class Outside:
-    """The ports that a review needs."""
-
-    state: State
-    live: LiveLook
-    clock: Clock
-    log: DecisionLog
-    metrics: Metrics
-    parsers: Parsers
-    history: Recorder | None = None
 
 
 class Review:
@@ -102,6 +69,7 @@ class Review:
         self._judge = judge
         self._opening = opening
         self._just_signed = JustSigned(outside.clock)
+        self._approvals = NewApprovals(outside, self._just_signed)
 
     def ready(self) -> str:
         """Why the service cannot answer reviews now, or an empty text."""
@@ -116,7 +84,9 @@ class Review:
         started = self._outside.clock.monotonic()
         answer = await self._safely(request, deadline, rules=rules)
         seconds = self._outside.clock.monotonic() - started
-        answer = self._recorded(request, answer, seconds)
+        answer = self._outside.recorded(request, answer, seconds) or self._with_requester(
+            request, refusal.unable("the decision could not be recorded.")
+        )
         self._outside.metrics.decided(allowed=answer.allowed, reason=answer.reason.value, seconds=seconds)
         if "rule" in answer.audit and not answer.allowed and not request.dry_run:
             self._outside.metrics.refused_by(answer.audit["rule"])
@@ -144,19 +114,6 @@ class Review:
         except Exception:  # noqa: BLE001  # a refusal stays a refusal, even if we cannot tell who asked
             _log.exception("finding the requester of review %s failed", request.uid)
             return _without_context(answer)
-
-    def _recorded(self, request: Request, answer: Answer, seconds: float) -> Answer:
-        """Record the decision before answering (invariant 11). If that fails, refuse the request.
-
-        The answer names the record. So the API server's audit log later shows whether the record is missing from the decision log.
-        """
-        try:
-            self._outside.log.append(decision(request, answer, now=self._outside.clock.now(), milliseconds=seconds * 1000))
-        except Exception:  # noqa: BLE001  # after any error, the decision may not be recorded
-            _log.exception("recording the decision on review %s failed", request.uid)
-            self._outside.metrics.unrecorded()
-            return self._with_requester(request, refusal.unable("the decision could not be recorded."))
-        return replace(answer, audit={**answer.audit, "log": self._outside.log.position})
 
     async def _answer(self, request: Request, deadline: float, *, rules: bool) -> Answer:
         snapshot = self._outside.state.snapshot()
@@ -214,7 +171,7 @@ class Review:
 
     async def _is_in_history(self, request: Request, judged: Judged, deadline: float) -> bool:
         history = self._outside.history
-        return history is None or await history.keep_signed(request, judged.verdict.request, self._left(deadline, _LOOK_SECONDS))
+        return history is None or await history.keep_signed(request, judged.verdict.request, self._outside.left(deadline, LOOK_SECONDS))
 
     def _may_be_signed(self, verdict: Withhold) -> bool:
         return verdict.reason is Reason.PENDING and verdict.request is not None and verdict.request.meta.name in self._just_signed
@@ -222,7 +179,7 @@ class Review:
     async def _look(self, request: Request, judged: Judged, asked: Question, deadline: float) -> tuple[Judged, Look]:
         """Look until the verdict needs nothing more. Raises UnableError."""
         for _ in range(_ATTEMPTS):
-            look = await self._outside.live.look(asked, timeout=self._left(deadline, _LOOK_SECONDS))
+            look = await self._outside.live.look(asked, timeout=self._outside.left(deadline, LOOK_SECONDS))
             now = self._outside.clock.now()
             judged = self._judge.judge(request, judged.facts.change, look.snapshot, now, look.losses)
             further = question(judged)
@@ -257,16 +214,18 @@ class Review:
             answer = refusal.pending(case, current, verdict.standing, ended_before(current, facts), advice(request, current, facts))
             return with_context(request, facts.snapshot, verdict, answer=answer)
         if full := self._opening.full(facts, verdict):
-            known = await self._opening.find(facts, verdict, timeout=self._left(deadline, _WRITE_SECONDS))
+            known = await self._opening.find(facts, verdict, timeout=self._outside.left(deadline, _WRITE_SECONDS))
             if known is not None:
                 return _besides(question(judged), known)
-            full = await self._opening.recount(full, facts, verdict, self._outside.live, timeout=self._left(deadline, _WRITE_SECONDS))
+            full = await self._opening.recount(
+                full, facts, verdict, self._outside.live, timeout=self._outside.left(deadline, _WRITE_SECONDS)
+            )
         if full:
             return with_context(request, facts.snapshot, verdict, answer=refusal.limited(case, full))
         is_there, losses = await asyncio.gather(self._is_there(judged, deadline), self._losses(judged, deadline))
         if not is_there:
             return with_context(request, facts.snapshot, verdict, answer=refusal.no_target(case))
-        opened = await self._opening.open(facts, verdict, losses, timeout=self._left(deadline, _WRITE_SECONDS))
+        opened = await self._opening.open(facts, verdict, losses, timeout=self._outside.left(deadline, _WRITE_SECONDS))
         if isinstance(opened, Full):
             return with_context(request, facts.snapshot, verdict, answer=refusal.limited(case, opened))
         if not opened.created:
@@ -283,7 +242,7 @@ class Review:
         if old is None or not deletes or not leaves_no_replica(request):
             return None
         target = facts.change.target
-        lost = claims_of(old, await self._outside.live.claims(target.namespace, timeout=self._left(deadline, _LOOK_SECONDS)))
+        lost = claims_of(old, await self._outside.live.claims(target.namespace, timeout=self._outside.left(deadline, LOOK_SECONDS)))
         if not lost:
             return None
         case = refusal.Case(facts.who, request.operation, target, facts.snapshot.cluster.name)
@@ -297,7 +256,7 @@ class Review:
         if operation_of(judged.facts.change) == "CREATE" or (known is not None and known.meta.uid == target.uid):
             return True
         try:
-            live = await self._outside.live.target(target, timeout=self._left(deadline, _WRITE_SECONDS))
+            live = await self._outside.live.target(target, timeout=self._outside.left(deadline, _WRITE_SECONDS))
         except UnableError:
             losses = judged.facts.losses.get(target)
             if target.kind in KINDS or losses is None or not losses.claims:
@@ -311,7 +270,7 @@ class Review:
             return Losses()
         if target in judged.facts.losses:
             return judged.facts.losses[target]
-        return await self._outside.live.losses(target, timeout=self._left(deadline, _WRITE_SECONDS))
+        return await self._outside.live.losses(target, timeout=self._outside.left(deadline, _WRITE_SECONDS))
 
     async def _shrinking(self, request: Request, change: Shrinking, snapshot: Snapshot, deadline: float) -> Answer:
         """Refuse agents a change that would delete claims. They can keep the claims instead, so nobody has to sign."""
@@ -319,11 +278,11 @@ class Review:
         if not isinstance(
             snapshot.directory.identify(request.user), Agent
         ):  # memory may be old, and never allows a request without a live look
-            snapshot = (await live.look(Question(), timeout=self._left(deadline, _LOOK_SECONDS))).snapshot
+            snapshot = (await live.look(Question(), timeout=self._outside.left(deadline, LOOK_SECONDS))).snapshot
         who = snapshot.directory.identify(request.user)
         if isinstance(who, Agent):
-            stateful_set = change.new or await live.target(owner, timeout=self._left(deadline, _LOOK_SECONDS))
-            claims = await live.claims(owner.namespace, timeout=self._left(deadline, _LOOK_SECONDS)) if stateful_set else ()
+            stateful_set = change.new or await live.target(owner, timeout=self._outside.left(deadline, LOOK_SECONDS))
+            claims = await live.claims(owner.namespace, timeout=self._outside.left(deadline, LOOK_SECONDS)) if stateful_set else ()
             if stateful_set and (lost := dropped(stateful_set, claims, new=change.new is not None)):
                 case = refusal.Case(who, request.operation, change.target, snapshot.cluster.name)
                 answer = refusal.drops_claims(case, f"{owner.namespace}/{owner.name}", lost)
@@ -335,14 +294,14 @@ class Review:
         return with_context(request, snapshot, Permit(Reason.NOT_GUARDED if isinstance(who, Agent) else Reason.NOT_HELD))
 
     async def _by_rules(self, request: Request, deadline: float) -> Answer:
-        found = await self._door.judge(request, timeout=self._left(deadline, _LOOK_SECONDS))
+        found = await self._door.judge(request, timeout=self._outside.left(deadline, LOOK_SECONDS))
         if isinstance(found, Answer):
             return found
         return by_rule(await self._guarded(request, found.access, found.snapshot, deadline), found.rule)
 
     async def _stopping(self, request: Request, target: Target, snapshot: Snapshot, deadline: float) -> Answer:
         """Judge the request like an update of the object itself. So a signature covers both ways to scale the object to zero."""
-        live = await self._outside.live.target(target, timeout=self._left(deadline, _LOOK_SECONDS))
+        live = await self._outside.live.target(target, timeout=self._outside.left(deadline, LOOK_SECONDS))
         change = deletion_of(replace(request, old_object=live)) if live is not None else None
         if not isinstance(change, Deletion) or change.target.uid != target.uid:
             case = refusal.Case(snapshot.directory.identify(request.user), request.operation, target, snapshot.cluster.name)
@@ -350,40 +309,9 @@ class Review:
         return await self._guarded(replace(request, old_object=live), change, snapshot, deadline)
 
     async def _countersigned(self, request: Request, deadline: float) -> Answer:
-        """Validate a new Approval, so that its author reads the exact reason."""
         if request.object is None:
             return self._with_requester(request, refusal.unknown("The Approval is missing from the review."))
-        approval = self._outside.parsers.approval(request.object)
-        asked = Question(requests=(approval.change_request,))
-        look = await self._outside.live.look(asked, timeout=self._left(deadline, _LOOK_SECONDS))
-        change_request = look.snapshot.requests.get(approval.change_request)
-        said: dict[str, object] = {"changeRequest": approval.change_request, "verdict": approval.verdict.value}
-        try:
-            vote = check(approval, change_request, request.user, look.snapshot, self._outside.clock.now())
-            if change_request is not None and approval.verdict is not ReviewerVerdict.REJECT:
-                await self._check_target(change_request, deadline)
-        except ApprovalRefused as refused:
-            answer = refusal.invalid((str(refused),), refused.fault, refused.signature)
-            answer = with_context(request, look.snapshot, Withhold(Reason.INVALID), answer=answer)
-            return saying(answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value})
-        self._just_signed.add(approval.change_request)
-        answer = with_context(request, look.snapshot, Permit(Reason.ACCEPTED))
-        return saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
-
-    async def _check_target(self, signed: ChangeRequest, deadline: float) -> None:
-        """Raises ApprovalRefused if the target was changed after somebody had asked to delete it."""
-        try:
-            live = await self._outside.live.target(signed.target, timeout=self._left(deadline, _LOOK_SECONDS))
-        except UnableError:
-            return  # the decision about the deletion compares it again
-        check_target(signed, live)
-
-    def _left(self, deadline: float, most: float) -> float:
-        """Seconds for the next step. Raises UnableError when the deadline has passed."""
-        left = min(most, deadline - self._outside.clock.monotonic())
-        if left <= 0:
-            raise UnableError("deciding took too long.")
-        return left
+        return await self._approvals.check(request, self._outside.parsers.approval(request.object), deadline)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,47 @@
+"""Validates a new Approval, so that its author reads the exact reason."""
+
+from countersign.cluster_state.views import Question
+from countersign.decision import refusal
+from countersign.decision.answer import Answer, Reason
+from countersign.decision.decide import Permit, Withhold
+from countersign.decision.quorum import check
+from countersign.decision.replicas import check_target
+from countersign.decision.request import Request
+from countersign.decision.votes import ApprovalRefused
+from countersign.kube.errors import UnableError
+from countersign.resources.outcomes import ReviewerVerdict
+from countersign.resources.types import Approval, ChangeRequest
+from countersign.webhook.annotations import saying, with_context
+from countersign.webhook.just_signed import JustSigned
+from countersign.webhook.outside import LOOK_SECONDS, Outside
+
+
+class NewApprovals:
+    def __init__(self, outside: Outside, just_signed: JustSigned) -> None:
+        self._outside = outside
+        self._just_signed = just_signed
+
+    async def check(self, request: Request, approval: Approval, deadline: float) -> Answer:
+        asked = Question(requests=(approval.change_request,))
+        look = await self._outside.live.look(asked, timeout=self._outside.left(deadline, LOOK_SECONDS))
+        change_request = look.snapshot.requests.get(approval.change_request)
+        said: dict[str, object] = {"changeRequest": approval.change_request, "verdict": approval.verdict.value}
+        try:
+            vote = check(approval, change_request, request.user, look.snapshot, self._outside.clock.now())
+            if change_request is not None and approval.verdict is not ReviewerVerdict.REJECT:
+                await self._check_target(change_request, deadline)
+        except ApprovalRefused as refused:
+            answer = refusal.invalid((str(refused),), refused.fault, refused.signature)
+            answer = with_context(request, look.snapshot, Withhold(Reason.INVALID), answer=answer)
+            return saying(answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value})
+        self._just_signed.add(approval.change_request)
+        answer = with_context(request, look.snapshot, Permit(Reason.ACCEPTED))
+        return saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
+
+    async def _check_target(self, signed: ChangeRequest, deadline: float) -> None:
+        """Raises ApprovalRefused if the target was changed after somebody had asked to delete it."""
+        try:
+            live = await self._outside.live.target(signed.target, timeout=self._outside.left(deadline, LOOK_SECONDS))
+        except UnableError:
+            return  # the decision about the deletion compares it again
+        check_target(signed, live)
