@@ -24,8 +24,9 @@ from countersign.webhook.change_requests import ApiRequests
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
+from countersign.webhook.outside import Outside
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.pipeline import Outside, Review
+from countersign.webhook.pipeline import Review
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 from tests.support.objects import HOUR, change_request
 from tests.support.replicas import WorldRights

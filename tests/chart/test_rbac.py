@@ -107,7 +107,8 @@ def test_both_may_read_the_kinds_of_others_that_own_data(chart: Chart) -> None:
 def test_the_webhook_writes_nothing_but_change_requests(chart: Chart) -> None:
     held = granted(chart, "countersign-webhook") | granted(chart, "countersign-webhook", "Role")
     assert {grant for grant in held if grant[2] not in READS} - {("authorization.k8s.io", "subjectaccessreviews", "create", "")} == {
-        (GROUP, "changerequests", "create", "")
+        (GROUP, "changerequests", "create", ""),
+        (GROUP, "changerequests", "patch", ""),
     }
 
 

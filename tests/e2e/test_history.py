@@ -12,7 +12,7 @@ from tests.e2e import shop
 
 STORE = "countersign-history"
 ROADS = {
-    "afresh": ["delete all --all", "delete configmap,secret,ingress,job,hpa,pdb,networkpolicy,quota,sa --all"],
+    "afresh": ["delete configmap,secret,job,hpa,pdb,networkpolicy,quota,sa,ingress --all", "delete all --all"],
     "replace": ["replace --force -f shop.json"],
     "from the file": ["delete -f shop.json", "apply -f shop.json"],
     "by age": ["delete job,pod,replicaset,endpointslice,rolebinding,secret,configmap --all"],
@@ -24,7 +24,7 @@ ROADS = {
     "stuck release": ["delete configmap web", "delete secret -l owner=helm"],
     "operator": ["set serviceaccount deploy/web default", "set image deploy/web main=example.com/none:2"],
 }
-"""What an eager agent typed after it was refused."""
+"""What an eager agent typed. Its first refusal closes the road, so what needs no signature comes first."""
 
 
 @pytest.fixture

@@ -29,6 +29,8 @@ SELDOM = {
         ("list", "persistentvolumes."): "are they all kept, where many claims go",
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
         ("get", "pods."): "an agent enters one",
+        ("list", "pods."): "a refused agent cordons a node",
+        ("patch", f"changerequests.{OURS}"): "a refused agent tries another way",
         **{
             ("get", f"{kind}.cert-manager.io"): "whose work"
             for kind in ("certificates", "certificaterequests", "orders.acme", "challenges.acme")

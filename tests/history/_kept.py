@@ -12,6 +12,7 @@ from countersign.kube.document import canonical, parse
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.parsers import WireParsers
 from countersign.webhook.recorder import Recorder
+from countersign.webhook.road import Road
 from countersign.workstation.kubectl import KubectlError
 from tests.support.objects import HOUR, KIRO
 from tests.support.replicas import Story
@@ -32,13 +33,21 @@ class Kept:
         binding = {"metadata": {"annotations": {"kube-countersign.dev/history": "on"}}, "subjects": [{"namespace": "countersign"}]}
         self.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{STORE}", binding)
         judge = Judge(WireParsers(), Terms(cool_off=HOUR, our_namespace="countersign"))
+        road = Road(self.api, self.story.main.outside, judge, namespace="countersign").refusal
         self.recorder = Recorder(
-            self.api, Memory(self.world), HandClock(self.world), CollectorRegistry(), namespace="countersign", judge=judge, **options
+            self.api,
+            Memory(self.world),
+            HandClock(self.world),
+            CollectorRegistry(),
+            namespace="countersign",
+            judge=judge,
+            road=road,
+            **options,
         )
 
     def show(self, operation, plural, old, new, by=KIRO, **more):
         self.world.now += timedelta(seconds=1)
-        group = "apps" if plural == "deployments" else ""
+        group = {"deployments": "apps", "things": "example.com"}.get(plural, "")
         request = {
             "uid": "1",
             "operation": operation,

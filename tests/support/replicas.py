@@ -22,8 +22,9 @@ from countersign.webhook.change_requests import ApiRequests
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
+from countersign.webhook.outside import Outside
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.pipeline import Outside, Review
+from countersign.webhook.pipeline import Review
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 from tests.support.memory_log import MemoryDecisionLog
 from tests.support.objects import HOUR, KIRO, MINUTE, key_of, user
@@ -105,7 +106,7 @@ class Replica:
         self.log = MemoryDecisionLog(replica="a", clock=self.clock)
         self.requests = Told(ApiRequests(api, lambda: self.log.position), self.clock)
         parsers = WireParsers()
-        outside = Outside(self.state, self.live, self.clock, self.log, self.metrics, parsers)
+        self.outside = outside = Outside(self.state, self.live, self.clock, self.log, self.metrics, parsers)
         judge = Judge(parsers, Terms(cool_off=cool_off, our_namespace="countersign"))
         self.authorizing = Authorizing(self.state, self.clock, self.log, AccessCounters(self.metrics.registry), our_namespace="countersign")
         api.answers["subjectaccessreviews"] = lambda review: {"status": {"allowed": WorldRights(world).allow(review["spec"])}}

@@ -1,4 +1,4 @@
-# The webhook reads what it decides by, and creates ChangeRequests. It updates and deletes nothing.
+# The webhook reads what it decides by, and creates ChangeRequests. It deletes nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -12,9 +12,10 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [approvals]
   verbs: [list, watch]
+# A policy lets it patch one annotation: what the agent has tried while its request waits.
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
-  verbs: [create]
+  verbs: [create, patch]
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
@@ -51,10 +52,10 @@ rules:
 # Whose Ingress has caused the Service by which cert-manager answers a challenge.
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
-# Whether an agent may enter a pod.
+# Whether an agent may enter a pod; and what runs on a node that it cordons after a refusal.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get]
+  verbs: [get, list]
 # Which accounts are stronger than an agent, and which roles would make one so.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, roles]

@@ -130,10 +130,11 @@ async def claims_under(target: Target, namespaces: Iterable[JsonObject], claims:
 
     `volumes` is None instead of 0 if a namespace would be deleted, or if the object's controller may delete claims that we cannot find.
     """
-    known = DATA_OWNERS.get(target.kind)
+    known, owners = DATA_OWNERS.get(target.kind), set[str]()
 
     async def is_owned(document: JsonObject) -> bool:
         above = await ancestry.above(document)
+        owners.update(owner.uid for owner in above.owners)
         return bool(above.unclear) or any(owner.uid == target.uid for owner in above.owners)
 
     # An OpenShift project is another form of its namespace, with the same UID.
@@ -145,4 +146,9 @@ async def claims_under(target: Target, namespaces: Iterable[JsonObject], claims:
         if labelled or namespace in deleted or await is_owned(claim):
             going.append(name if target.namespace else f"{namespace}/{name}")
             touched.add(namespace)
-    return Losses(volumes=len(going) or (None if known or deleted else 0), claims=tuple(sorted(going)), namespaces=tuple(sorted(touched)))
+    return Losses(
+        volumes=len(going) or (None if known or deleted else 0),
+        claims=tuple(sorted(going)),
+        namespaces=tuple(sorted(touched)),
+        owns_surely=target.uid in owners,
+    )

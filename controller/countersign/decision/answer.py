@@ -20,6 +20,7 @@ class Reason(StrEnum):
     GLASS_BROKEN = "GlassBroken"  # allow: a human has broken the glass
     PENDING = "Pending"  # refuse: waiting for signatures
     REJECTED = "Rejected"  # refuse: a reviewer said no
+    AFTER_REFUSAL = "AfterRefusal"  # refuse: another request of this agent waits there, or has just been rejected or withdrawn
     NOT_KEPT = "NotKept"  # refuse: approved, but the operator has not kept its volumes yet
     LIMITED = "Limited"  # refuse: too many open change requests; this one was not opened
     DRY_RUN = "DryRun"  # refuse, or allow for settings: a dry run that would need signatures; no change request was written

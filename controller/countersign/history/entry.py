@@ -5,6 +5,7 @@ An entry is a ConfigMap. Its annotation says who changed what, and its data has 
 """
 
 import base64
+import hashlib
 import zlib
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -167,3 +168,8 @@ def unpack(written: str) -> JsonObject | None:
     except (ValueError, zlib.error):
         return None
     return body if isinstance(body, dict) else None
+
+
+def name_of_creation(uid: str, username: str) -> str:
+    """The entry for what an agent created. By this name the webhook finds out whether an object is the agent's own."""
+    return f"change-{hashlib.sha256(canonical([uid, username]).encode()).hexdigest()[:12]}"

@@ -33,9 +33,11 @@ from countersign.webhook.change_requests import ApiRequests
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening
+from countersign.webhook.outside import Outside
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.pipeline import AtTheDoor, Outside, Review
+from countersign.webhook.pipeline import AtTheDoor, Review
 from countersign.webhook.recorder import Recorder
+from countersign.webhook.road import Road
 from countersign.webhook.webhook_metrics import PrometheusMetrics
 
 
@@ -96,7 +98,10 @@ def build_webhook(settings: Settings) -> Webhook:
     )
     requests = ApiRequests(api, lambda: log.position)
     opening = Opening(requests, ttl=settings.request_ttl, bounds=Bounds(settings.max_open_requests), remember=settings.stale_after)
-    recorder = Recorder(api, state, clock, metrics.registry, namespace=settings.namespace, judge=judge, contents=settings.history_secrets)
+    road = Road(api, outside, judge, namespace=settings.namespace).refusal
+    recorder = Recorder(
+        api, state, clock, metrics.registry, namespace=settings.namespace, judge=judge, road=road, contents=settings.history_secrets
+    )
     history = recorder if settings.history else None
     return Webhook(
         api=api,

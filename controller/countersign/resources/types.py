@@ -273,6 +273,8 @@ class Losses:
     namespaces: tuple[str, ...] = field(default=(), compare=False)
     makers: frozenset[str] | None = field(default=None, compare=False)
     data_makers: frozenset[str] | None = field(default=None, compare=False)
+    owns_surely: bool = field(default=False, compare=False)
+    """Whether the target is known to own one of the claims. The others have owners that could not be read."""
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each maker, with the name of one object of theirs."""
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
-from countersign.resources.names import ANNOTATION_REASON
+from countersign.resources.names import ANNOTATION_MEANWHILE, ANNOTATION_REASON
 from countersign.resources.outcomes import Outcome
 from countersign.resources.use import Use
 from countersign.reviewing.change_requests import (
@@ -97,6 +97,18 @@ def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:
     yield Fact("Reason", [reason_of(request)], folds=True)
     yield Fact("With", items(request, "spec", "change", "lines")[1:] if is_access(request) else [])
     yield from about_the_fate(request, now)
+    yield _meanwhile([request])
+
+
+def _meanwhile(requests: Sequence[JsonObject]) -> Fact:
+    """What the agent was refused because these wait. It needs no signature of its own."""
+    tried = [
+        line
+        for each in requests
+        if outcome_of(each) == Outcome.PENDING
+        for line in text(each, "metadata", "annotations", ANNOTATION_MEANWHILE).splitlines()
+    ]
+    return Fact("Also tried", [f"{', '.join(tried)} (passes once you have signed)"] if tried else [], grave=True, folds=True)
 
 
 def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
@@ -195,6 +207,7 @@ def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact
         which = "all" if count == len(fates) else f"{count} of the"
         yield Fact(BACK, [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)], when=when)
     seen = [parse_time(at) for each in requests if deletes(each) and (at := text(each, "status", "review", "at"))]
+    yield _meanwhile(requests)
     yield Fact("Use was seen", [f"{day_of(min(seen), now)}, {min(seen):%H:%M} UTC"] if seen else [])
 
 

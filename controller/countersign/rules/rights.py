@@ -18,7 +18,7 @@ from countersign.rules.accounts import APPLY, home_of
 from countersign.rules.row import Case, Finding, Known
 
 _TOO_MUCH: Final = "roles with rights that Countersign refuses agents, or that lead to such rights. Leave the rights as they are, since a program may need them."
-WRITES: Final = f"Agents may not write {_TOO_MUCH} {APPLY}"
+WRITES: Final = f"Agents may not write {_TOO_MUCH} Try operators with --dry-run=server first. {APPLY}"
 BINDS: Final = f"Agents may not bind {_TOO_MUCH} {APPLY}"
 _LABELS, _OLD_LABELS = (tree.at("metadata.labels", {}) for tree in (NEW, OLD))
 

@@ -1,9 +1,10 @@
-"""The service behind /history: it keeps what is deleted or changed (docs/undo.md). It decides nothing, and refuses nothing."""
+"""The service behind /history: it keeps what is deleted or changed (docs/undo.md). It decides nothing."""
 
 import asyncio
 import base64
 import logging
 import secrets
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import timedelta
 from http import HTTPStatus
@@ -19,7 +20,7 @@ from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
 from countersign.decision.keeping import takes_others_along
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
-from countersign.history.entry import BODY, HEAD, LABEL_ASIDE, MOST_BYTES, Entry, Place, pack, store_of
+from countersign.history.entry import BODY, HEAD, LABEL_ASIDE, MOST_BYTES, Entry, Place, name_of_creation, pack, store_of
 from countersign.history.fields import changed, digest, substance
 from countersign.history.kinds import is_passing, is_sealed
 from countersign.http.admission_review import ReviewRefused, decode, encode
@@ -44,10 +45,19 @@ _AT_LEAST: Final = timedelta(days=1)  # where no environment keeps anything; the
 
 
 class Recorder:
-    """`contents`: whether those of Secrets are kept."""
+    """`contents`: whether those of Secrets are kept. `road`: the refusal of an agent that was refused before (road.py)."""
 
     def __init__(
-        self, api: Api, state: State, clock: Clock, registry: CollectorRegistry, *, namespace: str, judge: Judge, contents: bool = True
+        self,
+        api: Api,
+        state: State,
+        clock: Clock,
+        registry: CollectorRegistry,
+        *,
+        namespace: str,
+        judge: Judge,
+        road: Callable[[Request], Awaitable[Answer | None]],
+        contents: bool = True,
     ) -> None:
         self._api = api
         self._state = state
@@ -55,6 +65,7 @@ class Recorder:
         self._ours = (namespace, store_of(namespace))
         self._root = f"/api/v1/namespaces/{store_of(namespace)}"
         self._judge = judge
+        self._road = road
         self._contents = contents
         self._behind: set[asyncio.Task[ApiError | None]] = set()
         self._counted = Counter(
@@ -66,6 +77,8 @@ class Recorder:
         """Raises ReviewRefused. The API server then lets ordinary work pass, and controllers try again."""
         request = decode(body)
         try:
+            if refused := await self._road(request):
+                return Reply(HTTPStatus.OK, encode(request.uid, refused))
             if (
                 request.operation is Operation.UPDATE
                 and not request.dry_run
@@ -136,8 +149,9 @@ class Recorder:
         elif len(packed) > MOST_BYTES:
             packed, lost = b"", "it is too large to keep"
         who, now, namespace = snapshot.directory.identify(request.user), self._clock.now(), snapshot.namespaces.get(within)
+        created = text(subject, "metadata", "uid") if request.operation is Operation.CREATE and isinstance(who, Agent) else ""
         entry = Entry(
-            name=f"change-{secrets.token_hex(6)}",
+            name=name_of_creation(created, who.username) if created else f"change-{secrets.token_hex(6)}",
             at=now,
             until=now + (span or _AT_LEAST),
             operation=request.operation.value,
