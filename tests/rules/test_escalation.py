@@ -213,6 +213,19 @@ class TestAccounts:
         other = deployment(3, serviceAccountName="strong", containers=[{"name": "a", "image": "evil"}])
         is_refused(ask("UPDATE", "deployments", other, before, group="apps", rights=rights), "ServiceAccount")
 
+    def test_annotations_by_which_a_webhook_adds_a_program(self):
+        def annotated(key):
+            before, after = (deployment(serviceAccountName="known") for _ in range(2))
+            after["spec"]["template"]["metadata"] = {"annotations": {key: "x"}}
+            return ask("UPDATE", "deployments", after, before, group="apps")
+
+        is_refused(annotated("sidecar.istio.io/proxyImage"), "ServiceAccount")
+        passes(annotated("kubectl.kubernetes.io/restartedAt"))
+
+    def test_a_custom_kind_without_an_account_runs_as_default(self):
+        is_refused(ask("CREATE", "rollouts", deployment(), group="argoproj.io", place="ops"), "ServiceAccount default")
+        passes(ask("CREATE", "rollouts", deployment(), group="argoproj.io"))
+
     def test_a_container_put_into_a_running_pod(self):
         before = thing(spec={"serviceAccountName": "strong", "containers": []})
         after = thing(spec={**before["spec"], "ephemeralContainers": [{"name": "debug", "image": "x"}]})

@@ -76,7 +76,7 @@ def test_it_waits_for_a_second_human_and_then_passes_for_this_agent_for_an_hour(
     [
         (enter, "pods/exec", "18b1438f19a10f8e2aa89bccd1ab23b7abc40df0c3993f35ba87beda7d2ae06c"),
         (token, "serviceaccounts/token", "b6bcab58babf21b9de1c1eb80c39b7ff1486777306024ecb5d6b33aecbc1162a"),
-        (run, "pods/run", "cdaa0abd22a630d4b7dbfec707c400290e0173f1b21c9064eb641c1836a4d814"),
+        (run, "pods/run", "82c70198faeb4d1073652e47b48b7b1c0ebc321eb53d643d3341d7e18c7606e1"),
     ],
 )
 def test_golden_vectors(story, deed, resource, digest):
@@ -94,6 +94,9 @@ def test_golden_vectors(story, deed, resource, digest):
         {"containers": [MAIN | {"args": ["--all"]}]},
         {"containers": [MAIN | {"livenessProbe": {"exec": {"command": ["sh"]}}}]},
         {"containers": [MAIN | {"lifecycle": {"postStart": {"exec": {"command": ["sh"]}}}}]},
+        {"containers": [MAIN | {"env": [{"name": "BASH_ENV", "value": "$(wipe)"}]}]},
+        {"containers": [MAIN | {"workingDir": "/mine"}]},
+        {"containers": [MAIN | {"volumeMounts": [{"name": "a", "mountPath": "/bin"}]}]},
         {"initContainers": [MAIN]},
         {"securityContext": {"runAsUser": 0}},
         {"volumes": [{"name": "kube-api-access-abcde", "secret": {"secretName": "x"}}]},

@@ -26,18 +26,18 @@ class Term:
                 tree = tree[step]
             return tree
 
-        return Term(f"{self.cel}.?{path}.orValue({_term(default).cel})", read)
+        return Term(f"{self.cel}.?{path}.orValue({fixed(default).cel})", read)
 
     def has(self, path: str) -> "Term":
         return Term(f"{self.cel}.?{path}.hasValue()", (~self.at(path, None).equals(None)).of)
 
     def item(self, key: "Term | str") -> "Term":
         """A text in a map; "" if it is absent."""
-        name = _term(key)
+        name = fixed(key)
         return Term(f'{self.cel}[?{name.cel}].orValue("")', lambda scope: self.of(scope).get(name.of(scope), ""))
 
     def equals(self, other: object) -> "Term":
-        right = _term(other)
+        right = fixed(other)
         return Term(f"{self.cel} == {right.cel}", lambda scope: self.of(scope) == right.of(scope))
 
     def below(self, other: "Term") -> "Term":
@@ -45,7 +45,7 @@ class Term:
 
     def among(self, values: "Term | Iterable[str]") -> "Term":
         """Whether it is in a list, or a key of a map."""
-        right = values if isinstance(values, Term) else _term(sorted(values))
+        right = values if isinstance(values, Term) else fixed(sorted(values))
         return Term(f"{self.cel} in {right.cel}", lambda scope: self.of(scope) in right.of(scope))
 
     def starts(self, *prefixes: str) -> "Term":
@@ -66,11 +66,11 @@ class Term:
         return Term(f"[{self.cel}]", lambda scope: [self.of(scope)]).exists(name, test)
 
     def then(self, yes: object, no: object) -> "Term":
-        one, other = _term(yes), _term(no)
+        one, other = fixed(yes), fixed(no)
         return Term(f"({self.cel} ? {one.cel} : {other.cel})", lambda scope: (one if self.of(scope) else other).of(scope))
 
     def __add__(self, other: object) -> "Term":
-        right = _term(other)
+        right = fixed(other)
         return Term(f"({self.cel} + {right.cel})", lambda scope: self.of(scope) + right.of(scope))
 
     def __and__(self, other: "Term") -> "Term":
@@ -91,7 +91,7 @@ def named(variable: str) -> Term:
     return Term(variable, lambda scope: scope[variable])
 
 
-def _term(value: object) -> Term:
+def fixed(value: object) -> Term:
     return value if isinstance(value, Term) else Term("null" if value is None else constant(value), lambda _: value)
 
 

@@ -16,7 +16,7 @@ from countersign.rules.row import Case, variables
 from countersign.signatures.statement import change_lines, value_lines
 
 HOUR: Final = 3600
-_RUN: Final = ("image", "command", "args", "lifecycle", "securityContext")
+_RUN: Final = ("image", "command", "args", "workingDir", "lifecycle", "securityContext")
 _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
@@ -41,7 +41,7 @@ def running(case: Case) -> Access:
     return access(case, "run", change("run", bound, (sentence, *lines)))
 
 
-def workload(case: Case, *, with_environment: bool = False) -> tuple[Json, tuple[str, ...]]:
+def workload(case: Case) -> tuple[Json, tuple[str, ...]]:
     """What is signed, and the same for people. Of a custom kind, it is the whole spec."""
     request = case.request
     if request.resource not in BUILT_IN.get(request.group, ()):
@@ -49,17 +49,21 @@ def workload(case: Case, *, with_environment: bool = False) -> tuple[Json, tuple
         return spec, change_lines({}, spec)
     pod = POD.of(variables(request))
     # Without their names: the API server and other webhooks give what they add a random one.
-    volumes = sorted(({key: value for key, value in each.items() if key != "name"} for each in items(pod, "volumes")), key=canonical)
+    sources = {text(each, "name"): _nameless(each) for each in items(pod, "volumes")}
+    volumes = sorted(sources.values(), key=canonical)
     containers = [_program(each) for each in _containers(pod)]
     bound: Json = {"account": case.account, "containers": containers, "volumes": volumes, "privileges": mapping(pod, "securityContext")}
     shown = [pair for each in containers for pair in each.items()] + [("volume", part) for each in volumes for part in _parts(each)]
     shown += [("securityContext", bound["privileges"])] if bound["privileges"] else []
-    if with_environment:
-        bound["environment"] = [[*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)]
-        shown += [("env", [each.get("name", each) for each in given]) for given in bound["environment"] if given]  # values may be secret
-        if notes := {key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED}:
-            bound["annotations"] = notes
-            shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
+    mounts = [[[_nameless(mount), sources.get(text(mount, "name"))] for mount in items(each, "volumeMounts")] for each in _containers(pod)]
+    if any(mounts):  # a mount can put another program in the place of the signed one
+        bound["mounts"] = mounts
+        shown += [("mounts", [text(mount, "mountPath") for mount, _ in each]) for each in mounts if each]
+    bound["environment"] = [[*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)]
+    shown += [("env", [each.get("name", each) for each in given]) for given in bound["environment"] if given]  # values may be secret
+    if notes := {key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED}:
+        bound["annotations"] = notes
+        shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
     return bound, value_lines(shown)
 
 
@@ -68,6 +72,10 @@ def has_secrets(pod: JsonObject) -> bool:
     mounted = any("secret" in part or "csi" in part for volume in items(pod, "volumes") for part in _parts(volume))
     given = (source for each in _containers(pod) for source in (*items(each, "env"), *items(each, "envFrom")))
     return mounted or any("secretRef" in source or "secretKeyRef" in mapping(source, "valueFrom") for source in given)
+
+
+def _nameless(part: JsonObject) -> Json:
+    return {key: value for key, value in part.items() if key != "name"}
 
 
 def _containers(pod: JsonObject) -> Iterator[JsonObject]:

@@ -83,7 +83,7 @@ def lasting_token(_: Case) -> Finding:
 def workload(case: Case) -> Finding:
     if unnamed := accounts.without_name(case.request):
         return unnamed
-    bound, lines = acts.workload(case, with_environment=True)
+    bound, lines = acts.workload(case)
     sentence = f"For as long as it exists, this workload could do all that {_role(_entries(case))} may."
     return _signable(case, "run", bound, (sentence, *lines))
 

@@ -3,7 +3,7 @@
 from functools import reduce
 from typing import Final
 
-from countersign.kube.terms import IS_NEW, NEW, OLD, RESOURCE, Term, either
+from countersign.kube.terms import IS_NEW, NEW, OLD, RESOURCE, Term, either, fixed
 from countersign.resources.pod_kinds import HARMLESS_CAPABILITIES
 
 CONTAINERS: Final = ("initContainers", "containers", "ephemeralContainers")
@@ -46,16 +46,16 @@ def _is_privileged(context: Term) -> Term:
 
 
 POD: Final = _pod_of(NEW)
-RUNS_ANEW: Final = IS_NEW | ~POD.equals(_pod_of(OLD))
-"""Scaling, labelling and restarting do not change the pod."""
 RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 NOTES, _OLD_NOTES = (
     RESOURCE.equals("cronjobs").then(tree.at("spec.jobTemplate.spec", {}), tree.at("spec", {})).at("template.metadata.annotations", {})
     for tree in (NEW, OLD)
 )
-GAINS_NOTES: Final = NOTES.exists("note", lambda note: ~note.equals(RESTARTED) & ~NOTES.item(note).equals(_OLD_NOTES.item(note)))
+_GAINS_NOTES: Final = NOTES.exists("note", lambda note: ~note.equals(RESTARTED) & ~NOTES.item(note).equals(_OLD_NOTES.item(note)))
 """By a template's annotations, webhooks add containers and commands to the pods that a controller creates later."""
+RUNS_ANEW: Final = either(IS_NEW, ~POD.equals(_pod_of(OLD)), _GAINS_NOTES)
+"""Scaling, labelling and restarting do not change the pod."""
 ACCOUNT: Final = POD.at("serviceAccountName", "default")
 """The API server leaves an empty name out."""
-CUSTOM_ACCOUNT: Final = reduce(lambda rest, path: NEW.at(path).equals("").then(rest, NEW.at(path)), _FIELDS[-2::-1], NEW.at(_FIELDS[-1]))
-"""The account that an object of Tekton, Argo, Flux, Knative or the like names; "" for none."""
+CUSTOM_ACCOUNT: Final = reduce(lambda rest, path: NEW.at(path).equals("").then(rest, NEW.at(path)), reversed(_FIELDS), fixed("default"))
+"""The account that an object of Tekton, Argo, Flux, Knative or the like names."""

@@ -254,12 +254,11 @@ _FOR_AGENTS: Final = (
 _SIGNED_ONLY: Final = f"{cloud.TRUSTED}, so its use needs signatures, and nobody can sign now. {_ASK}"
 
 
-def _for_the_cloud(name: str, judge: Callable[[Case], Finding], account: Term | None = None) -> Row:
+def _for_the_cloud(name: str, judge: Callable[[Case], Finding]) -> Row:
     """A row for the same requests as the row `name`."""
     [row] = (each for each in _FOR_AGENTS if each.name == name)
-    account = account or row.account
-    narrow = cloud.is_trusted(account) if account and not row.reads else None
-    return replace(row, name=f"Cloud{name}", says=_SIGNED_ONLY, judge=judge, narrow=narrow, account=account, cloud=True)
+    narrow = cloud.is_trusted(row.account) if row.account and not row.reads else None
+    return replace(row, name=f"Cloud{name}", says=_SIGNED_ONLY, judge=judge, narrow=narrow, cloud=True)
 
 
 RULES: Final = (
@@ -267,8 +266,8 @@ RULES: Final = (
     # The requester would get a role in a cloud.
     _for_the_cloud("TokenSecret", cloud.lasting_token),
     _for_the_cloud("Token", cloud.token),
-    replace(_for_the_cloud("Workload", cloud.workload), when=pods.RUNS_ANEW | pods.GAINS_NOTES),
-    _for_the_cloud("CustomWorkload", cloud.workload, pods.CUSTOM_ACCOUNT.equals("").then("default", pods.CUSTOM_ACCOUNT)),
+    _for_the_cloud("Workload", cloud.workload),
+    _for_the_cloud("CustomWorkload", cloud.workload),
     _for_the_cloud("Exec", cloud.entering),
     Row(
         "CloudAnnotations",
