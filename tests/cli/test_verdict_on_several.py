@@ -69,7 +69,7 @@ def test_22_previews_take_one_answer_and_one_signature(signed):
     ]
     assert shown[22:26] == [
         "22. Delete namespace preview-21: not in use; 1 volume; reason: none given",
-        "Lost for good nothing",
+        "Lost for good nothing, if it is brought back in time",
         f"Asked by {KIRO}, run by alice",
         "Can be brought back until 29 November: all 22",
     ]
@@ -169,7 +169,7 @@ def test_a_change_that_one_line_tells_is_in_the_list(signed):
     desk = Desk(scaled(("spec.replicas: 3 -> 0",)), *previews(1)).harmless()
     assert decide(desk, "2", names=tuple(desk.requests)) == 0
     assert signed == ["approve-list"]
-    assert "shop/web: spec.replicas: 3 -> 0" in desk.shown
+    assert "Stop Deployment shop/web (3 replicas)" in desk.shown
 
 
 @pytest.mark.parametrize("lines", [("spec.replicas: 3 -> 0", "and 7 more lines"), ("spec.template: x -> y (cut, 0123abcd)",)])

@@ -12,7 +12,7 @@ from countersign.resources.guarded_kinds import NAMESPACES, SCALED, SERVICES
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
 from countersign.resources.schema import render_change_request
 from countersign.resources.types import Approval, ChangeRequest
-from countersign.reviewing.change_requests import deletes
+from countersign.reviewing.change_requests import deletes, is_stop
 from countersign.reviewing.facts import Fact, about_the_fate, about_the_target, title_of, undoing
 
 _SHOWN: Final = 10  # the most pieces of news in one message
@@ -44,7 +44,7 @@ def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: dateti
     who = " and ".join(requester.agents) or requester.username
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
-        *(_sentences(about_the_target(document, now)) if deletes(document) else [harmless(_change(request))]),
+        *(_sentences(about_the_target(document, now)) if deletes(document) or is_stop(document) else [harmless(_change(request))]),
         harmless(f"{who}{sponsors} asked for it."),
         *fate,
         f"To see it and sign, until {request.expires_at:%Y-%m-%d %H:%M} UTC:",

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
@@ -33,6 +33,8 @@ from countersign.reviewing.change_requests import (
 from countersign.reviewing.cloud import last_moment
 from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
 from countersign.reviewing.gravity import is_protected, use_of
+
+_NOTHING: Final = "nothing, if it is brought back in time"
 
 
 class Fact(NamedTuple):
@@ -85,7 +87,7 @@ def undoing(request: JsonObject, now: datetime) -> Sequence[str]:
     fate = fate_of(request, now)
     if fate is None or not fate.back or outcome_of(request) != Outcome.EXECUTED:
         return ()
-    who = "A cluster administrator, or the ClusterRole countersign-undo (without Secrets and roles),"
+    who = "A cluster administrator, or in part somebody with the ClusterRole countersign-undo,"
     return f"{who} can bring it back:", f"kubectl countersign undo {name_of(request)}"
 
 
@@ -136,7 +138,7 @@ def about_the_fate(request: JsonObject, now: datetime) -> Iterator[Fact]:
     fate = fate_of(request, now)
     if fate is not None:
         yield Fact("Kept data", [fate.since] if fate.since else [])
-        yield Fact(LOST, ["; ".join(fate.lost) or "nothing"] if fate.lost or fate.back else [], grave=bool(fate.lost))
+        yield Fact(LOST, ["; ".join(fate.lost) or _NOTHING] if fate.lost or fate.back else [], grave=bool(fate.lost))
         yield Fact(BACK, ["; ".join(fate.back)] if fate.back else [], when=fate.when)
 
 
@@ -195,7 +197,7 @@ def lost_with_each(requests: Sequence[JsonObject], now: datetime) -> Fact:
         return Fact(LOST, ["; ".join(shared)], grave=True, when="with each")
     if losing := sum(bool(fate.lost) for fate in fates):
         return Fact(LOST, [f"see {losing} of the {len(fates)} requests"], grave=True)
-    return Fact(LOST, ["nothing"] if any(fate.back for fate in fates) else [])
+    return Fact(LOST, [_NOTHING] if any(fate.back for fate in fates) else [])
 
 
 def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact]:
@@ -206,7 +208,7 @@ def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact
     for when, count in Counter(fate.when for fate in fates if fate.back).items():
         which = "all" if count == len(fates) else f"{count} of the"
         yield Fact(BACK, [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)], when=when)
-    seen = [parse_time(at) for each in requests if deletes(each) and (at := text(each, "status", "review", "at"))]
+    seen = [parse_time(at) for each in requests if (deletes(each) or is_stop(each)) and (at := text(each, "status", "review", "at"))]
     yield _meanwhile(requests)
     yield Fact("Use was seen", [f"{day_of(min(seen), now)}, {min(seen):%H:%M} UTC"] if seen else [])
 
