@@ -94,7 +94,7 @@ class Story:
         expect(self.request in listed.text, f"{self.request} is not in the list")
         ran = self._approve(self.bob)
         expect(ran.code == 0, "bob's signature was to be taken")
-        for words in (f"{CLAIMS} volumes, 1 load balancer", "bob signed") if not self.plain else ("condition met",):
+        for words in (f"{CLAIMS} volumes, ", f"load balancer {NAMESPACE}/api", "bob signed") if not self.plain else ("condition met",):
             expect(words in ran.text, f"bob was to read “{words}”")
 
     def delete(self) -> None:
