@@ -142,6 +142,7 @@ def test_the_mark_on_its_volume_remembers_who_made_a_claim(story, wrong):
     anew = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
     put(story, "statefulsets", "db", within="preview", by=ERIN if wrong == "set" else KIRO_USER, spec=anew)
     assert story.delete("preview").allowed is (not wrong)
+    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").allowed is (not wrong)
 
 
 def test_the_refusal_says_whose_work_it_is(story):
