@@ -47,7 +47,8 @@ def test_an_agent_deletes_a_node_or_a_class_only_with_a_signature(cluster, colle
     url = f"{collection}/{name}"
     with cluster.api.kept(collection, {"metadata": {"name": name}, **body}):
         owner = {"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "gone"}
-        cluster.patch("kiro", url, {"metadata": {"ownerReferences": [owner]}}).refused("ownerReferences")
+        owned = cluster.patch("kiro", url, {"metadata": {"ownerReferences": [owner]}})
+        assert (owned.outcome, "ownerReferences" in owned.message) == ("Forbidden", True), owned
         cluster.patch("kiro", url, {"metadata": {"labels": {"ordinary": "work"}}}).passed()
         assert cluster.delete("kiro", collection, dry_run=True).would_wait
         cluster.delete("alice", url, dry_run=True).passed()

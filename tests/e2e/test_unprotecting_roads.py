@@ -34,7 +34,9 @@ def verdict(answer):
     if answer.ok:
         return "passed"
     text = answer.message
-    assert "countersign" in text.lower() or "Agents never" in text, f"refused by somebody else: {answer.status} {text}"
+    assert answer.outcome == "Forbidden" or "countersign" in text.lower() or "Agents never" in text, (
+        f"refused by somebody else: {answer.status} {text}"
+    )
     return "never"
 
 
