@@ -60,13 +60,14 @@ def test_a_cluster_of_ipv6_alone(chart: Chart, process: str, address: str, all_o
 def test_meshes_are_kept_out_as_shipped(chart: Chart, process: str) -> None:
     template = deployment(chart, process)["template"]["metadata"]
     assert {"sidecar.istio.io/inject": "false", "istio.io/dataplane-mode": "none"}.items() <= template["labels"].items()
-    assert template["annotations"] == {"linkerd.io/inject": "disabled"}
+    ours = {"kube-countersign.dev/answers": "/rules"} if process == "webhook" else {}
+    assert template["annotations"] == {"linkerd.io/inject": "disabled", **ours}
 
 
 def test_what_keeps_a_mesh_out_can_be_taken_away(chart: Chart) -> None:
     values: dict[str, Any] = {"webhook": {"podAnnotations": {"linkerd.io/inject": None}, "podLabels": {"sidecar.istio.io/inject": None}}}
     template = deployment(chart, "webhook", values)["template"]["metadata"]
-    assert "annotations" not in template
+    assert "linkerd.io/inject" not in template["annotations"]
     assert "sidecar.istio.io/inject" not in template["labels"]
 
 

@@ -149,7 +149,8 @@ def test_what_a_team_chooses_reaches_the_pods(chart: Chart, process: str) -> Non
     assert found["imagePullSecrets"] == [{"name": "s"}]
     assert found["affinity"] == {**shipped["template"]["spec"]["affinity"], **CHOSEN["affinity"]}
     assert template["labels"] == {**shipped["template"]["metadata"]["labels"], **CHOSEN["podLabels"]}
-    assert template["annotations"] == {"linkerd.io/inject": "disabled", **CHOSEN["podAnnotations"]}
+    ours = {"kube-countersign.dev/answers": "/rules"} if process == "webhook" else {}
+    assert template["annotations"] == {"linkerd.io/inject": "disabled", **ours, **CHOSEN["podAnnotations"]}
 
 
 @pytest.mark.parametrize("values", [{}, of_both({"nodeSelector": {"kubernetes.io/os": "windows"}})])

@@ -119,7 +119,7 @@ def test_an_agent_is_denied(ground, access):
 
 def test_a_denial_that_depends_on_the_namespace_says_so():
     said = authorize(on("list", "secrets"), KIRO, OURS).sentence
-    assert "may not access Secrets in all namespaces at once or in countersign or in kube-system." in said
+    assert "may not access Secrets in all namespaces at once or in countersign or in countersign-history or in kube-system." in said
 
 
 @pytest.mark.parametrize("access", ORDINARY, ids=name_of)

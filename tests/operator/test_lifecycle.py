@@ -28,8 +28,10 @@ def test_a_new_request_waits_and_says_for_whom_once(story, operator):
     assert "2026-11-23T12:00:00Z" in status["message"]
     assert holds(status) == {"Approved": "False", "Settled": "False"}
     assert [(event["reason"], event["involvedObject"]["name"]) for event in operator.told()] == [("Pending", request)]
-    assert operator.api.calls.count(PODS) == 2, "counted, and read for the use"
-    assert operator.api.calls.count(("GET", "/api/v1/namespaces/payments/services")) == 3, "the same, and read for load balancers"
+    assert operator.api.calls.count(PODS) == 3, "counted, read for the use, and for those that cannot come back"
+    assert operator.api.calls.count(("GET", "/api/v1/namespaces/payments/services")) == 3, (
+        "counted, read for the use, and for load balancers"
+    )
     assert operator.api.calls.count(("PATCH", path_of("changerequests", f"{request}/status"))) == 1
     assert operator.api.calls.count(("GET", path_of("namespaces", "payments"))) == 1, "for who made it; then it is watched"
 

@@ -54,7 +54,7 @@ class HandWatches:
     listeners: defaultdict[str, list[Callable[[str, JsonObject], None]]] = field(default_factory=lambda: defaultdict(list))
     _heard: int = 0
 
-    def follow(self, path: str, listener: Callable[[str, JsonObject], None]) -> None:
+    def follow(self, path: str, listener: Callable[[str, JsonObject], None], **_: object) -> None:
         self.listeners[path].append(listener)
 
     def check(self, paths: Collection[str]) -> None:  # noqa: ARG002  # as the port says
