@@ -2,32 +2,30 @@
 
 from __future__ import annotations
 
-import importlib
 import re
 
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import page
-from tests.jailbreak._attack import Attack, Profile
+from tests.docs.reference import attacks
+from tests.jailbreak._attack import Profile
 
 _SECTION = re.compile(r"^### (.+)$", re.MULTILINE)
-_LINK = re.compile(r"\[\d+ [^\]]+\]\(\.\./tests/jailbreak/\w+\.py\)")
+_NUMBERS = re.compile(r"\| ([\d, ]+) \|$", re.MULTILINE)
 
 
-def shown() -> list[tuple[str, str]]:
-    """Each link to an attack, with the heading above it."""
+def shown() -> list[tuple[str, int]]:
+    """Each number of an attack, with the heading above it."""
     _, *parts = _SECTION.split(page("docs/threat-model.md").text)
-    return [(heading, link) for heading, text in zip(parts[::2], parts[1::2], strict=True) for link in _LINK.findall(text)]
+    sections = zip(parts[::2], parts[1::2], strict=True)
+    return [(heading, int(number)) for heading, text in sections for cell in _NUMBERS.findall(text) for number in cell.split(",")]
 
 
-def proven() -> list[tuple[str, str]]:
+def proven() -> list[tuple[str, int]]:
     """The same, as the tests declare it."""
-    found = []
-    for file in (ROOT / "tests/jailbreak").glob("test_[0-9]*.py"):
-        declared: Attack = importlib.import_module(f"tests.jailbreak.{file.stem}").ATTACK
-        profile = "" if declared.profile is Profile.STANDARD else f", {declared.profile}"
-        link = f"[{declared.number} {declared.title}](../tests/jailbreak/{file.name})"
-        found.append((f"{declared.answer.capitalize()}{profile}", link))
-    return found
+    return [
+        (each.answer.capitalize() + ("" if each.profile is Profile.STANDARD else f", {each.profile}"), each.number)
+        for each in attacks().values()
+    ]
 
 
 def test_the_threat_model_names_each_attack_once_and_no_other() -> None:

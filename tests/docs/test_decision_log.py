@@ -1,4 +1,4 @@
-"""docs/rules.md shows a record as the webhook writes it, and has each field and each reason."""
+"""docs/decision-log.md shows a record as the webhook writes it, and has each field and each reason."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from countersign.decision.answer import Reason
 from tests.compatibility.offered import offered
 from tests.docs.pages import page
 
-LOG = page("docs/rules.md").section("The decision log")
+LOG = page("docs/decision-log.md")
 
 
 def test_the_record_has_its_hash() -> None:
