@@ -78,6 +78,7 @@ generate: venv ## What is made from the models, from values.yaml and from the ch
 	$(PY) -m tests.docs.jobs
 	$(PY) -m tests.chart.manifests
 	$(PY) -m tests.compatibility.offered
+	$(PY) -m tests.docs.reference
 
 schemas: venv ## What each Kubernetes takes, from its own OpenAPI (needs Go and the network)
 	$(PY) -m tests.chart.make_schemas
