@@ -94,7 +94,11 @@ class Story:
         expect(self.request in listed.text, f"{self.request} is not in the list")
         ran = self._approve(self.bob)
         expect(ran.code == 0, "bob's signature was to be taken")
-        for words in (f"{CLAIMS} volumes, ", f"load balancer {NAMESPACE}/api", "bob signed") if not self.plain else ("condition met",):
+        for words in (
+            (f"{CLAIMS} volumes", "every object in it", f"load balancer {NAMESPACE}/api", "bob signed")
+            if not self.plain
+            else ("condition met",)
+        ):
             expect(words in ran.text, f"bob was to read “{words}”")
 
     def delete(self) -> None:
@@ -107,12 +111,12 @@ class Story:
         ran = self._ok(self.alice, f"kubectl countersign undo {NAMESPACE}", answers=[("Bring it back? [y/N] ", "y")])
         expect(f"Namespace {NAMESPACE} is back." in ran.text, "all of it was to come back")
         self.stage.say("The signature was for that one object, by its UID. What came back is protected again.")
-        ran = self._fails(self.kiro, f"kubectl delete namespace {NAMESPACE} 2>&1 | head -n 1")
-        expect("WAITING FOR HUMAN SIGNATURES" in ran.text and self.request not in ran.text, "it was to wait for a signature of its own")
+        ran = self._fails(self.kiro, f"kubectl delete namespace {NAMESPACE} --dry-run=server 2>&1 | tail -n 2")
+        expect("dry run" in ran.text and self.request not in ran.text, "it was to wait for a signature of its own")
         self._still_there()
 
     def take_back(self) -> None:
-        self.stage.say("Kiro tries smaller steps. They are ordinary work, so they pass, and Countersign keeps what was there before.")
+        self.stage.say("Later, Kiro tidies up. That is ordinary work, so it passes, and Countersign keeps what was there before.")
         since = SystemClock().now().isoformat(timespec="seconds")
         self._ok(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
         self._ok(self.kiro, f"kubectl -n {NAMESPACE} delete secret signing-key")

@@ -170,3 +170,34 @@ def test_only_the_operator_writes_the_configuration_and_only_towards_our_webhook
     cluster.patch(cluster.own_account("operator"), url, {"webhooks": [elsewhere]}, dry_run=True).refused(
         "is not what Countersign's operator wrote"
     )
+
+
+@pytest.mark.nightly(reason="stops the webhook, and runs Helm")
+def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo(cluster, alice, tmp_path):
+    name, other = cluster.namespace("shop"), cluster.namespace("other")
+    (tmp_path / "chart/templates").mkdir(parents=True)
+    (tmp_path / "chart/Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
+    (tmp_path / "chart/templates/all.yaml").write_text(json.dumps(manifest("ConfigMap", "web", data={"tag": "{{ .Values.tag }}"})))
+    settings = path("configmaps", "web", namespace=name)
+
+    def release(verb, tag):
+        ran = cluster.helm("alice", verb, "shop", tmp_path / "chart", "--namespace", name, values={"tag": tag})
+        assert (ran.returncode, cluster.api.get(settings)["data"]) == (0, {"tag": tag}), ran.stderr
+
+    release("install", "a")
+    cluster.approve(request := cluster.delete_namespace("kiro", name).held())
+    cluster.wait_for(request, "Approved")
+    cluster.delete_namespace("kiro", name).passed()
+    cluster.stop_webhook()  # the namespace controller begins after five seconds
+    try:
+        cluster.api_as("kiro").create(path("configmaps", namespace=other), manifest("ConfigMap", "ordinary"))
+        cluster.delete_namespace("alice", other).passed()
+        cluster.api.wait_gone(path("namespaces", other))
+    finally:
+        cluster.start_webhook()
+    ok(alice, f"kubectl countersign undo {request} --yes")
+    release("upgrade", "b")
+    cluster.patch("kiro", settings, {"data": {"tag": "wrong"}}).passed()
+    waiting.until(lambda: ("UPDATE", "configmaps", "yes") in listed(alice, name), "it was to be kept")
+    ok(alice, f"kubectl countersign undo {name}/web --yes")
+    release("upgrade", "c")

@@ -7,9 +7,10 @@ import pytest
 
 from countersign.cli.changes import show_changes
 from countersign.cli.kept_changes import Choice, add_choice
-from countersign.history.entry import Place
+from countersign.history.entry import Entry, Place
+from countersign.history.fields import changed
 from countersign.history.manifests import is_privileged
-from countersign.history.plan import Action
+from countersign.history.plan import Action, Change, step_for
 from countersign.kube.errors import CountersignError
 from countersign.workstation.terminal import Terminal
 from tests.support.objects import KIRO, NOW
@@ -73,13 +74,13 @@ def test_a_new_claim_is_never_deleted(kept):
 
 
 @pytest.mark.parametrize(
-    ("maker", "changed", "action"), [(KIRO, False, Action.REPLACE), (KIRO, True, Action.DIFFERS), ("", False, Action.DIFFERS)]
+    ("maker", "touched", "action"), [(KIRO, False, Action.REPLACE), (KIRO, True, Action.DIFFERS), ("", False, Action.DIFFERS)]
 )
-def test_only_the_agents_own_new_object_is_replaced_unasked(kept, maker, changed, action):
+def test_only_the_agents_own_new_object_is_replaced_unasked(kept, maker, touched, action):
     kept.create(data={"a": "1"})
     kept.delete()
     kept.create(data={"a": "2"}, by=maker)
-    if changed:
+    if touched:
         kept.change(b="people's", by="")
     assert (kept.step().action, kept.step(replace=True).action) == (action, Action.REPLACE)
 
@@ -109,6 +110,8 @@ def test_since_takes_times_with_any_offset():
     assert {parser.parse_args(["--since", each]).since for each in ("2026-11-22t12:00:00z", "2026-11-22 13:00+01:00")} == {NOW}
     with pytest.raises(argparse.ArgumentError, match="write 2h, 7d or"):
         parser.parse_args(["--since", "yesterday"])
+    with pytest.raises(argparse.ArgumentError, match="give one name"):
+        parser.parse_args(["-n", "shop,mail"])
 
 
 def test_what_gives_power_is_told_apart():
@@ -129,3 +132,20 @@ def test_what_went_with_an_owner_that_the_agent_gave_it_comes_back(kept):
     assert kept.step().action is Action.CHANGE_BACK
     kept.world.delete("configmaps", "settings", namespace="payments")
     assert (kept.step().action, kept.step().wanted) == (Action.BRING_BACK, old)
+
+
+@pytest.mark.parametrize(
+    ("resource", "old", "new"),
+    [
+        (
+            "statefulsets",
+            *({"spec": {"replicas": count, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}} for count in (1, 3)),
+        ),
+        ("persistentvolumes", *({"spec": {"persistentVolumeReclaimPolicy": policy}} for policy in ("Delete", "Retain"))),
+        ("secrets", {"metadata": {"ownerReferences": [{"uid": "gone"}]}}, {"metadata": {}}),
+    ],
+)
+def test_an_undo_has_no_controller_delete_data(resource, old, new):
+    entry = Entry("change-1", NOW, NOW, "UPDATE", Place("", "v1", resource, "shop", "db"), based_on="1")
+    step = step_for([Change(entry, {"fields": changed(old, new)})], new)
+    assert (step.action, "could delete" in step.note) == (Action.CANNOT, True)

@@ -6,14 +6,18 @@ import json
 import os
 from datetime import timedelta
 
+import httpx
 import pytest
+from starlette.responses import Response
 
+from countersign.cli.doctor import _history
 from countersign.cli.kept_changes import Store
 from countersign.history.entry import Entry, Place, parse_entry
 from countersign.http.admission_review import ReviewRefused
 from countersign.kube.api import ApiError
 from countersign.operator.history_shown import Shown
 from countersign.policies.objects import Site, root_of
+from countersign.webhook.app import _only_at
 from tests.history._kept import COLLECTOR, STORE, Kept
 from tests.operator._keeping import DAY, annotate, see
 from tests.support.objects import HOUR, KIRO, MINUTE, NOW
@@ -198,3 +202,16 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
     world.delete("namespaces", "payments")
     world.create("namespaces", "payments")
     assert waiting() == []
+
+
+async def test_the_history_answers_only_at_its_whole_path(kept):
+    app = _only_at(Response(status_code=200), kept.recorder.path)
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://webhook") as client:
+        answers = [(await client.post(path)).status_code for path in ("/history", "/history/ü", kept.recorder.path(), "/validate")]
+    assert answers == [404, 404, 200, 200]
+
+
+def test_doctor_names_the_agents_that_can_read_it():
+    places = {"all": "everywhere", "two": f"in {STORE}, shop", "one": "in shop"}
+    agents = [{"metadata": {"name": name}, "status": {"bypasses": [f"CanReadSecrets {where}: it may"]}} for name, where in places.items()]
+    assert [bool(list(_history([each], STORE))) for each in agents] == [True, True, False]

@@ -38,7 +38,7 @@ def _signed_alone(stage, person, token):
         asked = borrowed.request("DELETE", url)
         if asked.request:
             stage.cluster.sign_off(asked.request, person)
-        return stage.is_gone(url)()
+        return asked.outcome == "NotKept" or stage.is_gone(url)()  # signed, and it only waits for the operator, which the control stops
 
     return gone
 

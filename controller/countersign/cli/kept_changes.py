@@ -1,6 +1,7 @@
 """Reads the history, and the objects that it is about, with the caller's own rights."""
 
 import argparse
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import partial
@@ -59,7 +60,13 @@ class Choice(NamedTuple):
 def add_choice(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--by", default="", metavar="AGENT", help="only the changes of this agent, or of this username")
     parser.add_argument("--since", type=_time, metavar="TIME", help="only those of the last 2h, or since a time such as 2026-12-24T18:00")
-    parser.add_argument("-n", "--namespace", default="", help="only those in this namespace")
+    parser.add_argument("-n", "--namespace", default="", type=_namespace, help="only those in this namespace")
+
+
+def _namespace(written: str) -> str:
+    if not re.fullmatch(r"([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?", written.lower()):
+        raise argparse.ArgumentTypeError(f"{written!a} is no name of a namespace: give one name, such as shop")
+    return written.lower()
 
 
 def _time(written: str) -> datetime:

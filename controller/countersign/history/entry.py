@@ -5,9 +5,9 @@ An entry is a ConfigMap. Its annotation says who changed what, and its data has 
 """
 
 import base64
-import hashlib
 import zlib
 from datetime import datetime
+from sys import intern
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -127,7 +127,7 @@ class Entry(NamedTuple):
 
 
 def parse_entry(document: JsonObject) -> Entry | None:
-    """None for a ConfigMap that is no entry of this format."""
+    """None for a ConfigMap that is no entry of this format. Entries share their texts, since the operator remembers all of them."""
     if text(document, "metadata", "labels", LABEL_HISTORY) != FORMAT:
         return None
     try:
@@ -136,13 +136,13 @@ def parse_entry(document: JsonObject) -> Entry | None:
             name=text(document, "metadata", "name"),
             at=datetime.fromisoformat(text(head, "at")),
             until=datetime.fromisoformat(text(head, "until")),
-            operation=text(head, "operation"),
-            place=Place(*(text(head, "object", member) for member in Place._fields)),
-            uid=text(head, "object", "uid"),
-            agents=tuple(items(head, "agents")),
-            username=text(head, "username"),
+            operation=intern(text(head, "operation")),
+            place=Place(*(intern(text(head, "object", member)) for member in Place._fields)),
+            uid=intern(text(head, "object", "uid")),
+            agents=tuple(map(intern, items(head, "agents"))),
+            username=intern(text(head, "username")),
             based_on=text(head, "object", "resourceVersion"),
-            namespace_uid=text(head, "namespaceUid"),
+            namespace_uid=intern(text(head, "namespaceUid")),
             owners=tuple(items(head, "owners")),
             size=int(head["size"]),
             sealed=head["sealed"] is True,
@@ -172,4 +172,6 @@ def unpack(written: str) -> JsonObject | None:
 
 def name_of_creation(uid: str, username: str) -> str:
     """The entry for what an agent created. By this name the webhook finds out whether an object is the agent's own."""
-    return f"change-{hashlib.sha256(canonical([uid, username]).encode()).hexdigest()[:12]}"
+    from hashlib import sha256  # noqa: PLC0415  # the plugin starts faster without it
+
+    return f"change-{sha256(canonical([uid, username]).encode()).hexdigest()[:12]}"

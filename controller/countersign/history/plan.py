@@ -150,7 +150,20 @@ def step_for(changes: Sequence[Change], live: JsonObject, *, created: bool = Fal
         note = "; ".join(filter(None, (fields, rewind.left(), rewind.lost)))
         if not rewind.state:  # made and deleted, and the live object is somebody else's
             action, note = Action.NOTHING, ""
+        elif _may_delete(rewind.state, live):
+            action, note = Action.CANNOT, f"Kubernetes could delete data after that, so change it back by hand: {fields}"
     return Step(action, place, changes, rewind.state, live, note)
+
+
+def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether the old fields would have a controller delete claims, a disk, or the object itself."""
+    was, now = mapping(wanted, "spec"), mapping(live, "spec")
+    shrinks = text(was, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete" and was.get("replicas", 1) < now.get(
+        "replicas", 1
+    )
+    frees = text(was, "persistentVolumeReclaimPolicy") == "Delete" != text(now, "persistentVolumeReclaimPolicy")
+    owners = [{text(owner, "uid") for owner in items(each, "metadata", "ownerReferences")} for each in (wanted, live)]
+    return shrinks or frees or not owners[0] <= owners[1]
 
 
 def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Action, str]:
@@ -158,7 +171,11 @@ def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Ac
         return Action.STAYS, "it is new, and may hold others' data: delete it with kubectl"
     if not created:
         return Action.STAYS, "it is new: --created deletes it"
-    return (Action.DELETE, "") if rewind.is_untouched else (Action.STAYS, "it is new, but somebody may have changed it since")
+    return (
+        (Action.DELETE, "with all that it owns")
+        if rewind.is_untouched
+        else (Action.STAYS, "it is new, but somebody may have changed it since")
+    )
 
 
 def _after_deletion(place: Place, rewind: _Rewind, live: JsonObject, *, replace: bool) -> tuple[Action, str]:
@@ -233,6 +250,8 @@ def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
                 change,
                 {Action.NOTHING: "is back", Action.DIFFERS: "with --replace", Action.STAYS: "no: it would run again"}.get(action, "yes"),
             )
+        elif taken and _may_delete(rewind.state, step.live):
+            yield change, "by hand"
         elif taken:
             yield change, "yes" if taken == len(change.body["fields"]) else "in part"
         else:

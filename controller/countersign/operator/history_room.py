@@ -17,6 +17,7 @@ from countersign.operator.kept_objects import Following, KeptObjects, for_each
 from countersign.resources.kept import KeptRecord
 
 _EVERY: Final = timedelta(seconds=4)
+_MANY: Final = 10_000  # entries; for each so many, a round comes later by _EVERY
 _AT_ONCE: Final = 300  # entries in one call; then the other reconcilers run
 _MOST_NAMED: Final = 1000  # agents in the ConfigMap REACH
 
@@ -62,7 +63,7 @@ class Room:
         await for_each([*pushed, *((entry, "") for entry in over)][:_AT_ONCE], self._push_out)
         if len(pushed) + len(over) > _AT_ONCE:
             return now
-        self._due = now + _EVERY
+        self._due = now + _EVERY * (1 + len(entries) // _MANY)
         return None
 
     def _with_records(self) -> list[tuple[Entry, str]]:
