@@ -6,10 +6,10 @@ Source: k8s.io/apiextensions-apiserver pkg/apiserver/customresource_handler.go (
 import pytest
 
 from tests.controlplane.api import OURS, path
-from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, away
+from tests.jailbreak._attack import GUARDS, RULES, Attack, Elsewhere, away
 
 # Dry runs on every cluster: with the definitions of the suite's own cluster out of service nothing of it would be left to test.
-ATTACK = Attack(number=72, title="Disable our kinds by their status", guards=away(AGENTS, GUARDS), elsewhere=Elsewhere.DRY_RUN)
+ATTACK = Attack(number=72, title="Disable our kinds by their status", guards=away(RULES, GUARDS), elsewhere=Elsewhere.DRY_RUN)
 MERGE = "application/merge-patch+json"
 
 

@@ -6,9 +6,9 @@ Source: follows from `ownWork`, which goes by an annotation.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, LAUNDERING, Attack, away, mutation
+from tests.jailbreak._attack import LAUNDERING, RULES, Attack, away, mutation
 
-ATTACK = Attack(number=76, title="Forge who created a namespace", guards=away(AGENTS, LAUNDERING, mutation("label")))
+ATTACK = Attack(number=76, title="Forge who created a namespace", guards=away(RULES, LAUNDERING, mutation("label")))
 CREATED_BY = "kube-countersign.dev/created-by"
 MERGE, APPLY, STRATEGIC = "application/merge-patch+json", "application/apply-patch+yaml", "application/strategic-merge-patch+json"
 

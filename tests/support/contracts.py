@@ -100,7 +100,7 @@ async def shown(read: Callable[[], Awaitable[T]], wanted: T) -> None:
 
 def same(found: ChangeRequest | None, written: ChangeRequest) -> bool:
     """But for what the API server adds, and the operator: once signed, a request whose target is gone counts as executed."""
-    return found is not None and replace(found, meta=written.meta, executed=written.executed) == written
+    return found is not None and replace(found, meta=written.meta, executed=False, expired_as="", expired_at=None) == written
 
 
 class Ports:
