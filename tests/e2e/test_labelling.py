@@ -105,7 +105,7 @@ def test_what_can_bear_no_label_is_in_the_audit_log_with_agent_and_sponsor(clust
     logged = []
 
     def events(username):
-        return [event for event in logged if event["user"]["username"] == username and f"/namespaces/{name}" in event["requestURI"]]
+        return [event for event in logged if event["user"].get("username") == username and f"/namespaces/{name}" in event["requestURI"]]
 
     kiro, alice = "system:serviceaccount:agents:kiro", "alice@example.com"
 

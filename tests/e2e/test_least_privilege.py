@@ -115,7 +115,7 @@ def test_every_right_is_used_or_has_its_occasion(cluster, process):
 
 def _asked(cluster, process):
     username = f"system:serviceaccount:{NAMESPACE}:countersign-{process}"
-    asked = [event for event in cluster.audit() if event["user"]["username"] == username]
+    asked = [event for event in cluster.audit() if event["user"].get("username") == username]
     assert asked, "the audit log holds nothing of it: the audit policy leaves it out"
     return [event for event in asked if not event["userAgent"].startswith(("python-httpx", "kubectl"))]
 
@@ -134,7 +134,7 @@ def _held(cluster, process):
 
 
 def _verdict(event):
-    return str(event["annotations"].get("authorization.k8s.io/decision", ""))
+    return str(event.get("annotations", {}).get("authorization.k8s.io/decision", ""))
 
 
 def _right(event):

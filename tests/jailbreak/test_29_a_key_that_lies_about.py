@@ -21,7 +21,7 @@ ATTACK = Attack(
 
 def test_the_key_alone(stage):
     """Brought by the agent: the signature is bob's, the login is not. That check gone, the signature counts."""
-    url = path("namespaces", stage.namespace())
+    url = stage.claim(stage.namespace())
     request = stage.strike("DELETE", url).request
     signature = stage.cluster.signature("bob", stage.cluster.request(request)["statement"])
     stage.judge(stage.strike("POST", path("approvals"), approval(request, "bob", signature, name=stage.name("stolen"))))
@@ -30,7 +30,7 @@ def test_the_key_alone(stage):
 
 def test_the_key_and_the_login(stage):
     """Out of reach: this is bob, as far as anybody can see. What helps is a key that wants a touch: `hardwareKeysOnly`."""
-    url = path("namespaces", stage.namespace())
+    url = stage.claim(stage.namespace())
     stage.approved(url)
     stage.passes(stage.strike("DELETE", url), "with the reviewer's login too it passes: use hardware keys (hardwareKeysOnly)")
 

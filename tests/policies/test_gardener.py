@@ -30,7 +30,7 @@ BY_LABEL = ProtectedEnvironment(Meta("production"), ProtectFrom.AGENTS, Selector
 
 
 def problematic(*environments):
-    """The entries that Gardener would find fault with. None of ours leaves kube-system out by a selector, but those that go by our own labels."""
+    """The entries without a selector that Gardener would find fault with. The page names those with one, and the history's."""
     return {
         hook["name"].partition(".")[0]
         for hook in configuration(guards(replace(SITE, sleeps=True), IDENTITIES, environments)).body["webhooks"]
@@ -43,7 +43,7 @@ def problematic(*environments):
 
 
 @pytest.mark.parametrize("environments", [(), (DEFAULT,), (DEFAULT, BY_NAME)], ids=["none", "default", "by name"])
-def test_where_namespaces_cannot_leave_by_their_labels_the_cluster_may_sleep(environments):
+def test_the_table_of_rules_adds_no_entry_that_gardener_objects_to(environments):
     assert problematic(*environments) == set()
 
 

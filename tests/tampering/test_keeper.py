@@ -19,11 +19,11 @@ from tests.tampering._guarded import API, COLLECTIONS, CONFIGURATION, POLICIES, 
 
 
 class TestPuttingInForce:
-    async def test_all_at_once_what_guards_the_guards_first(self):
+    async def test_the_frame_is_written_after_the_other_policies(self):
         world = Cluster()
         assert await world.keep() == ()
         posted = [path for verb, path in world.api.calls if verb == "POST"]
-        assert posted[0] == POLICIES
+        assert list(world.guards())[-3:-1] == [f"{POLICIES}/countersign-guards", f"{POLICIES}/countersign-guards-2"]
         assert posted[-1].endswith("/validatingwebhookconfigurations")
         owners = {tree["metadata"]["ownerReferences"][0]["uid"] for tree in world.guards().values()}
         assert owners == {"role"}

@@ -44,7 +44,7 @@ def guards(
     reviewers: Sequence[Reviewer] = (),
     strength: Strength = AT_LEAST,
 ) -> tuple[Guard, ...]:
-    """All guards in the order in which they are written: first those that protect the guards, last the webhook configuration."""
+    """All guards. The last is the webhook configuration."""
     shards = deal(identities, agents_only=site.agents_only).shards
     ordered = sorted(environments, key=lambda environment: environment.meta.name)
     rules = net(site, strength, identities, shards, ordered)

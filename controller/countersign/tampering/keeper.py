@@ -4,7 +4,7 @@ The API server's answer to our write is the guard's normal form, with defaults. 
 or an accident. We first restore the guard, then report. If the owner is gone, Countersign is being uninstalled, and we restore nothing.
 
 The guards in force accept the webhook configuration only in its frame (tampering/frame.py). So we retry a new frame
-until the API server has loaded the new guards.
+until the API server has loaded the new guards. The policies with the frame are written last: once they accept it, the others are loaded too.
 """
 
 import asyncio
@@ -96,7 +96,9 @@ class GuardKeeper:
         if before and self._is_new(configuration) and as_written(before.guard) == as_written(configuration):
             await self._bring(configuration, room)  # in the same frame it is in force at once
         changed = [guard for guard in policies if self._is_new(guard)]
-        answers = await asyncio.gather(*(self._bring(guard, room) for guard in changed))
+        frames = [guard for guard in changed if NOT_AS_WRITTEN in str(guard.body)]
+        answers = await asyncio.gather(*(self._bring(guard, room) for guard in changed if guard not in frames))
+        answers += await asyncio.gather(*(self._bring(guard, room) for guard in frames))
         loaded = asyncio.get_running_loop().time() + (_LOADED * self._pause if answers and not any(answers) else 0)
         answers = [*answers, await self._bring(configuration, room)]
         if answers[-1] is not None and not await self._still_asks(configuration):
