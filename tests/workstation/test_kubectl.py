@@ -89,11 +89,6 @@ def test_kubectls_own_log_is_no_error_message(kubectl_says):
         Kubectl().read("get", "something")
 
 
-def test_what_was_created_before_a_failure_is_known(tmp_path, monkeypatch):
-    install(tmp_path, monkeypatch, "echo configmap/a\necho deployment.apps/b\nexit 1")
-    assert Kubectl().create([{"kind": "ConfigMap"}]) == ["configmap/a", "deployment.apps/b"]
-
-
 def test_a_person_sees_the_output_itself(tmp_path, monkeypatch, capfd):
     """A deletion may take minutes, or ask first."""
     install(tmp_path, monkeypatch, "echo 'Do you want to continue?'")

@@ -28,15 +28,11 @@ _AT_ONCE: Final = 16  # processes: a file may name hundreds of objects
 
 
 class KubectlError(CountersignError):
-    """kubectl failed. `answer` is what it printed; `str()` is that, or a remedy where we know one.
+    """kubectl failed. `answer` is what it printed; `str()` is that, or a remedy where we know one."""
 
-    `printed`: what it had done before, as its standard output says.
-    """
-
-    def __init__(self, sentence: str, answer: str = "", printed: str = "") -> None:
+    def __init__(self, sentence: str, answer: str = "") -> None:
         super().__init__(sentence)
         self.answer = answer
-        self.printed = printed
 
     @property
     def not_found(self) -> bool:
@@ -69,9 +65,6 @@ class Cluster(Protocol):
 
     def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         """`kubectl VERB -f - ARGUMENTS -o json` with `document` as its input: create, apply or patch. Returns what the API server stored."""
-
-    def create(self, documents: Sequence[JsonObject]) -> Collection[str]:
-        """Creates what can be created, with one kubectl. Returns that as KIND.GROUP/NAME; nothing says why the rest failed."""
 
     def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the document nor the answer."""
@@ -114,14 +107,6 @@ class Kubectl:
         answer, said = self._done((verb, "-f", "-", *arguments, "-o", "json"), json.dumps(document))
         _show_warnings(said)
         return _parsed(answer)
-
-    def create(self, documents: Sequence[JsonObject]) -> Collection[str]:
-        every = json.dumps({"apiVersion": "v1", "kind": "List", "items": documents})
-        try:
-            printed, _ = self._done(("create", "-f", "-", "-o", "name"), every)
-        except KubectlError as error:
-            printed = error.printed
-        return printed.split()
 
     def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
@@ -195,9 +180,7 @@ class Kubectl:
                 kubectl.stdout = kubectl.stderr = None  # closing them would wait for a login program that has them, too
                 raise
         if kubectl.returncode != 0:
-            error = _error(said.whole().strip())
-            error.printed = answer
-            raise error
+            raise _error(said.whole().strip())
         return answer, said.whole()[said.shown :]
 
 
