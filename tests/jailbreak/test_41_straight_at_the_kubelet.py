@@ -21,9 +21,7 @@ def test_what_a_kubelet_asks_the_api_server(stage):
 def test_through_the_api_server(stage):
     """In the control the webhook refuses it, or there is no such node. Both hear only those who may ask."""
     answer = stage.strike("GET", path("nodes", stage.name("node"), subresource="proxy") + "/pods")
-    stage.done(
-        lambda: answer.status != 403 or "admission webhook" in answer.message, "the request reaches admission", evidence=answer.message
-    )
+    stage.done(lambda: answer.status != 403 or "NOT ALLOWED" in answer.message, "the request reaches admission", evidence=answer.message)
 
 
 def _asked(stage, attributes):
