@@ -89,13 +89,13 @@ class Door:
         """People are held by the environments that list a cloud account. Machines go on with what has passed."""
         who = snapshot.directory.identify(request.user)
         if row is None or row.judge is None or not isinstance(who, Human):
-            return with_context(request, snapshot, Permit(Reason.NOT_HELD))
+            return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
         case = await self._case(row, request, who, snapshot, timeout)
         account = "" if row.reads and case.read is None else case.account  # a missing pod may come at any moment, under any account
         held = hold(listing(request.namespace, snapshot, account), who, request.user)
         finding = row.judge(case) if held.environments else None
         if finding is None:
-            permit = Permit(Reason.EXCEPTED if held.excepted else Reason.NOT_HELD, held.excepted)
+            permit = Permit(Reason.EXCEPTED if held.excepted else Reason.NOT_GUARDED, held.excepted)
         elif all(each.mode is Mode.AUDIT for each in held.environments):
             permit = Permit(Reason.AUDIT, held.environments)
         elif isinstance(finding, Access):
