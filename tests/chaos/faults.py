@@ -2,7 +2,6 @@
 
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
@@ -81,11 +80,6 @@ def _back_and_forth(stage: Stage) -> None:
     waiting.until(asks_about_rules, "the webhook was to be asked about the rules again", timeout=180, pause=0.5)
 
 
-def _off_and_on(stage: Stage) -> None:
-    with ThreadPoolExecutor() as together:
-        list(together.map(stage.nodes.restart, stage.nodes.names))
-
-
 def _restart(stage: Stage) -> None:
     stage.kubectl("rollout", "restart", "deployment", "--namespace", NAMESPACE)
     for process in chart.PROCESSES:
@@ -141,7 +135,8 @@ def _stop_etcd(stage: Stage) -> None:
 
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
-    Fault("back to an earlier version, and forward again", _back_and_forth, gentle=True, within=240, prepare=earlier.load_image),
+    # Not gentle: the earlier chart takes rights away from the pods that still run.
+    Fault("back to an earlier version, and forward again", _back_and_forth, within=240, prepare=earlier.load_image),
     Fault("kubectl rollout restart of both", _restart, gentle=True),
     Fault("kubectl drain of a webhook's node", _drain, gentle=True),
     Fault("one webhook killed", lambda stage: stage.nodes.kill(stage.nodes.pods("webhook")[0])),
@@ -156,7 +151,7 @@ FAULTS = (
     # It is still asked, and can look nothing up.
     Fault(f"one webhook's calls to the API server lost for {CUT_FOR:.0f} s", partial(_cut_off, both_ways=False), within=90),
     Fault("a webhook's node restarted", lambda stage: stage.nodes.restart(stage.nodes.pods("webhook")[0]["spec"]["nodeName"]), within=120),
-    Fault("all nodes off and on", _off_and_on, touches_server=True, within=180),
+    Fault("all nodes off and on", lambda stage: stage.nodes.restart(*stage.nodes.names), touches_server=True, within=180),
     Fault("the API server killed", lambda stage: stage.cluster.restart_api_server(), touches_server=True, within=120),
     Fault(f"etcd stopped for {ETCD_STOPPED_FOR:.0f} s", _stop_etcd, touches_server=True),
 )

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cached_property
+from ipaddress import IPv4Address
 from typing import Any
 
 from tests.controlplane import docker
@@ -108,10 +109,14 @@ class Nodes:
         """Of a program of the node's own pods; "" where none runs."""
         return docker.run("exec", node, "pgrep", "-o", "-x", program[:COMM]).stdout.strip()
 
-    def restart(self, node: str) -> None:
-        answer = docker.run("restart", "--time", "2", node, timeout=120)
-        if answer.returncode != 0:
-            raise HarnessError(f"docker restart {node}: {last_lines(answer.stderr)}")
+    def restart(self, *nodes: str) -> None:
+        """Docker hands out the lowest free address. So they start in the order of theirs, and keep them."""
+        address = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+        ordered = sorted(nodes, key=lambda node: IPv4Address(docker.run("inspect", address, node).stdout.strip()))
+        for command in (("stop", "--time", "2", *nodes), *(("start", node) for node in ordered)):
+            answer = docker.run(*command, timeout=120)
+            if answer.returncode != 0:
+                raise HarnessError(f"docker {' '.join(command)}: {last_lines(answer.stderr)}")
 
     # --- all of it --------------------------------------------------------------------------------
 
