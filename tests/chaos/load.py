@@ -165,7 +165,10 @@ class Load:
         patch: Json = {"metadata": {"annotations": {"example.com/by": actor.api.user}}}
         actor.ordinary(who, "PATCH", f"{deployments}/{name}", body=patch, content_type="application/merge-patch+json")
         actor.pause()
-        actor.ordinary(who, "DELETE", f"{deployments}/{name}")
+        if who is Who.AGENTS:  # only the webhook knows that it is own work
+            actor.ask(Who.GUARDED, f"delete {name}", self._ledger.signed, "DELETE", f"{deployments}/{name}")
+        else:
+            actor.ordinary(who, "DELETE", f"{deployments}/{name}")
         actor.ordinary(who, "DELETE", f"{maps}/{name}")
 
     # --- an approved deletion ------------------------------------------------------------------
