@@ -275,7 +275,13 @@ JOBS: Final = (
         "Restart and scale an operator",
         (
             change(ARGO, replicas=3),
-            change(ARGO, template={"metadata": {"annotations": {"a": "b"}}, "spec": pod("argocd-application-controller")}),
+            change(
+                ARGO,
+                template={
+                    "metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}},
+                    "spec": pod("argocd-application-controller"),
+                },
+            ),
         ),
     ),
     Job(
