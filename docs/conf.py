@@ -16,7 +16,8 @@ if TYPE_CHECKING:  # the unit tests read the navigation by this file, and have n
 project = "Countersign"
 copyright = "the authors of Countersign, Apache-2.0"  # noqa: A001  # Sphinx' name for it
 
-# The repository is the source, so that relative links lead where they do on GitHub. A link to a file that is no page gets a copy of the file.
+# The repository is the source, so that relative links lead where they do on GitHub. A link to a
+# file that is no page gets a copy of the file.
 include_patterns = ["*.md", "docs/**.md", "deploy/skills/**.md"]
 exclude_patterns = [".*", "build", "charts", "controller", "tests"]
 root_doc = "docs/README"
@@ -47,7 +48,9 @@ _LINK = re.compile(r"\[([^\]]+)\]\(([^)#:]+)\.md\)")
 
 
 def navigation(page: str, text: str) -> dict[str, dict[str, str]]:
-    """What stands below the entry page, by heading: pages, as paths from the repository's root without `.md`, and the words of the link."""
+    """What stands below the entry page, by heading: pages, as paths from the repository's root
+    without `.md`, and the words of the link.
+    """
     if page != root_doc:
         return {}
     # The first lines are for people in a hurry, and link to what stands below once more.

@@ -1,4 +1,6 @@
-"""What holds for every suite: which cases are run where and when; and the cluster that the end-to-end suites and the attacks share."""
+"""What holds for every suite: which cases are run where and when; and the cluster that the
+end-to-end suites and the attacks share.
+"""
 
 import os
 import sys
@@ -15,22 +17,28 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
 
-# Tests never fail because a machine is slow: `make bench` measures speed. They try the same few examples in every run, so that what passes
-# here passes in CI. HYPOTHESIS=random tries many new ones, every night; so does `make fuzz`.
+# Tests never fail because a machine is slow: `make bench` measures speed. They try the same few
+# examples in every run, so that what passes here passes in CI. HYPOTHESIS=random tries many new
+# ones, every night; so does `make fuzz`.
 _RANDOM = os.environ.get("HYPOTHESIS") == "random"
 settings.register_profile("countersign", deadline=None, print_blob=True, derandomize=not _RANDOM, max_examples=1000 if _RANDOM else 50)
 settings.load_profile("countersign")
 
 KIND = os.environ.get("CLUSTER") or "local"
-# Which cases marked `nightly` run: none, `all`, or a share. 7/6 is share 1 of 6, so that a number that only grows will do.
+# Which cases marked `nightly` run: none, `all`, or a share. 7/6 is share 1 of 6, so that a number
+# that only grows will do.
 NIGHTLY = os.environ.get("NIGHTLY", "")
 ON_A_CLUSTER = ("e2e", "jailbreak")
-# These answers mean "ask again", and the machine may be the reason. Such a case is tried once more, and shown. A wrong answer never is.
+# These answers mean "ask again", and the machine may be the reason. Such a case is tried once more,
+# and shown. A wrong answer never is.
 ASK_AGAIN = (
     r"\bStartFailed: ",  # the test waited in vain
-    "COULD NOT DECIDE, so this request changed nothing: The namespace '[^']+' is not known here yet",  # younger than the webhook's memory
-    r"COULD NOT DECIDE, .*storage is \(re\)initializing",  # the API server reads a kind anew after its definition was changed
-    r"\b409 (Conflict:|\{.*\}) Operation cannot be fulfilled",  # a controller wrote at the same moment
+    # Younger than the webhook's memory.
+    "COULD NOT DECIDE, so this request changed nothing: The namespace '[^']+' is not known here yet",
+    # The API server reads a kind anew after its definition was changed.
+    r"COULD NOT DECIDE, .*storage is \(re\)initializing",
+    # A controller wrote at the same moment.
+    r"\b409 (Conflict:|\{.*\}) Operation cannot be fulfilled",
 )
 
 
@@ -51,12 +59,15 @@ def pytest_collection_modifyitems(items):
 
 
 def pytest_runtest_setup(item):
-    """What does not run here is skipped from these lines, so that pytest's summary counts the cases by their reason."""
+    """What does not run here is skipped from these lines, so that pytest's summary counts the cases
+    by their reason.
+    """
     for kind in ("local", "kind"):
         if kind != KIND and (only := item.get_closest_marker(f"{kind}_only")):
             pytest.skip(f"{kind.upper()} ONLY: {only.kwargs['reason']}")
     marks = list(item.iter_markers_with_node("nightly"))
-    if marks and not is_tonight(marks[-1][0].nodeid, NIGHTLY):  # the last is the file's, if that is marked as a whole
+    # The last is the file's, if that is marked as a whole.
+    if marks and not is_tonight(marks[-1][0].nodeid, NIGHTLY):
         pytest.skip(f"NIGHTLY: {marks[-1][1].kwargs['reason']}")
 
 
@@ -84,7 +95,10 @@ def cluster(request):
 
 @pytest.hookimpl(trylast=True)
 def pytest_sessionfinish(session):
-    """After Ctrl-C xdist gives its workers ten seconds. What they have not taken down by then ends here."""
+    """After Ctrl-C xdist gives its workers ten seconds.
+
+    What they have not taken down by then ends here.
+    """
     if session.config.getoption("dist", "no") == "loadgroup" and not os.environ.get("KEEP_CLUSTER"):
         state = Layout.from_environment().state
         folders = [*state.parent.glob(f"{state.name}-gw*"), Path(session.config._tmp_path_factory.getbasetemp())]

@@ -1,4 +1,6 @@
-"""`kubectl countersign` for people, and `countersign webhook|operator` for the pods of a cluster."""
+"""`kubectl countersign` for people, and `countersign webhook|operator` for the pods of a
+cluster.
+"""
 
 import errno
 import os
@@ -39,7 +41,10 @@ _COMMANDS: Final = {
     "operator": "countersign.cli.processes:operator_command",
     "serve-page": "countersign.cli.processes:page_command",
 }
-"""The module and function of each command. Only the module of the given command is loaded, so that `kubectl countersign` starts quickly."""
+"""The module and function of each command.
+
+Only the module of the given command is loaded, so that `kubectl countersign` starts quickly.
+"""
 _PARTS: Final = {"add": ("reviewer", "agent", "cloud-account"), "log": ("show", "verify")}
 """Commands that have subcommands."""
 
@@ -86,7 +91,9 @@ _UNUSABLE: Final = 2
 _INTERRUPTED: Final = 130
 
 _UNWRITABLE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF)
-"""What the system answers where an output cannot be written: a full disk, a quota, a disk with a fault, a closed file."""
+"""What the system answers where an output cannot be written: a full disk, a quota, a disk with a
+fault, a closed file.
+"""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -96,7 +103,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return _main(arguments)
         finally:
             if sys.stdout:
-                sys.stdout.flush()  # otherwise Python does it at the end, and prints an error of its own
+                # Otherwise Python does it at the end, and prints an error of its own.
+                sys.stdout.flush()
     except BrokenPipeError:  # the reader has enough, as `head` does
         _print_no_more()
     except OSError as error:
@@ -137,7 +145,8 @@ def _main(arguments: Sequence[str] | None) -> int:
     if name in _PARTS and (not given or given[0] not in _PARTS[name]):
         from countersign.workstation.arguments import parts_parser  # noqa: PLC0415  # as above
 
-        parts_parser(name, _described()[name], _PARTS[name]).parse_args(given[:1])  # this prints the help or an error, and exits
+        # This prints the help or an error, and exits.
+        parts_parser(name, _described()[name], _PARTS[name]).parse_args(given[:1])
     return _run(name, given)
 
 
@@ -181,7 +190,10 @@ def _run(name: str, arguments: Sequence[str]) -> int:
 
 
 def _warn_of_lost_logins() -> None:
-    """Only if a login is wrapped or the agent's kubeconfig was changed after `autorun`. Nobody else waits for the imports."""
+    """Only if a login is wrapped or the agent's kubeconfig was changed after `autorun`.
+
+    Nobody else waits for the imports.
+    """
     written = {}
     with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # pathlib takes 10 ms to load
         written = {file.name: file.stat().st_mtime for file in files}

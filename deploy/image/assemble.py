@@ -1,8 +1,9 @@
-"""`assemble.py STEP CONTEXT OUT`: what the image is made of, by the base's own Python in the Dockerfile's build stage; the same bytes each time.
+"""`assemble.py STEP CONTEXT OUT`: what the image is made of, by the base's own Python in the
+Dockerfile's build stage; the same bytes each time.
 
-The steps dependencies, runtime and own make the folders of these names in OUT, one layer each, to be laid over each other: what changes
-with every commit is the smallest, and made alone.
-Only the standard library is needed, and no shell: any Debian with Python 3.11 is good enough a base.
+The steps dependencies, runtime and own make the folders of these names in OUT, one layer each, to
+be laid over each other: what changes with every commit is the smallest, and made alone. Only the
+standard library is needed, and no shell: any Debian with Python 3.11 is good enough a base.
 """
 
 from __future__ import annotations
@@ -58,7 +59,8 @@ def main(step: str, context: Path, out: Path) -> None:
 
 
 def finish(root: Path) -> None:
-    # The root file system is read-only when it runs: what is not compiled now is compiled anew at each start.
+    # The root file system is read-only when it runs: what is not compiled now is compiled anew at
+    # each start.
     compile_all(root, beside=False)
     settle(root)
 
@@ -71,7 +73,9 @@ def copy_without_the_unused(source: Path, target: Path) -> None:
 
 
 def pack(folder: Path, package: str) -> None:
-    """The Kubernetes client is 75 MB of generated modules of which a hundred are ever loaded: compiled and packed, it is a seventh of that."""
+    """The Kubernetes client is 75 MB of generated modules of which a hundred are ever loaded:
+    compiled and packed, it is a seventh of that.
+    """
     compile_all(folder / package, beside=True, shown_as=Path("/") / _APP / package)
     with zipfile.ZipFile(folder / f"{package}.zip", "w", zipfile.ZIP_DEFLATED) as archive:
         for file in sorted((folder / package).rglob("*")):
@@ -95,7 +99,9 @@ def write(file: Path, text: str) -> None:
 
 
 def settle(root: Path) -> None:
-    """One time and plain permissions for everything: neither the clock nor the umask of who builds is in the image."""
+    """One time and plain permissions for everything: neither the clock nor the umask of who builds
+    is in the image.
+    """
     for path in sorted(root.rglob("*"), reverse=True):
         if not path.is_symlink():
             path.chmod(0o755 if path.is_dir() or os.access(path, os.X_OK) else 0o644)
@@ -105,7 +111,9 @@ def settle(root: Path) -> None:
 
 
 def try_out(out: Path, parts: Iterable[Path]) -> None:
-    """Loads both processes in what was put together: a library that the image lacks fails the build and not a pod."""
+    """Loads both processes in what was put together: a library that the image lacks fails the build
+    and not a pod.
+    """
     whole = out / "whole"
     for part in parts:
         shutil.copytree(part, whole, symlinks=True, dirs_exist_ok=True)

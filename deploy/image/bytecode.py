@@ -1,8 +1,8 @@
 """Compiles Python so that two builds give the same bytes.
 
-What else a process has loaded and compiled shows in the references of what it writes. So everything is compiled in processes of its own
-that load this module alone, each of which gets the same files in the same order every time: a fixed number of them, however many processors
-there are.
+What else a process has loaded and compiled shows in the references of what it writes. So everything
+is compiled in processes of its own that load this module alone, each of which gets the same files
+in the same order every time: a fixed number of them, however many processors there are.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ _PROCESSES = 4
 
 
 def compile_all(root: Path, *, beside: bool, shown_as: Path = Path("/")) -> None:
-    """Each module below `root`: `beside` its source, or in __pycache__. Tracebacks show it below `shown_as`.
+    """Each module below `root`: `beside` its source, or in __pycache__. Tracebacks show it below
+    `shown_as`.
 
     Raises ValueError where what ships does not compile; the compiler has said why.
     """
@@ -38,7 +39,8 @@ def _compile(number: int, root: Path, shown_as: Path, *, beside: bool) -> None:
             cfile=str(target),
             dfile=str(shown_as / file.relative_to(root)),
             doraise=True,
-            # Sources in an image do not change: a hash that nobody checks stands where a time would.
+            # Sources in an image do not change: a hash that nobody checks stands where a time
+            # would.
             invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH,
         )
 

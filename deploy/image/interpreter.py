@@ -1,4 +1,5 @@
-"""Python itself, out of the base: the interpreter, its standard library and the shared libraries that these and the extensions load.
+"""Python itself, out of the base: the interpreter, its standard library and the shared libraries
+that these and the extensions load.
 
 Nothing else of the base is taken: no shell, no compiler, no package manager, no pip.
 """
@@ -13,13 +14,15 @@ import sysconfig
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-# Of the standard library: tests, other people's programs, what installs or builds, databases, and what needs a terminal.
+# Of the standard library: tests, other people's programs, what installs or builds, databases, and
+# what needs a terminal.
 _UNUSED = {
     *("test", "tests", "idlelib", "lib2to3", "ensurepip", "distutils", "turtledemo", "tkinter", "pydoc_data", "__pycache__"),
     *("site-packages", "dist-packages", "sitecustomize.py", "_distutils_system_mod.py", "EXTERNALLY-MANAGED"),
     *("sqlite3", "dbm", "curses"),
 }
-# What Python embedded in a program links against (60 MB in some bases), and extensions that bring large libraries of their own.
+# What Python embedded in a program links against (60 MB in some bases), and extensions that bring
+# large libraries of their own.
 _UNUSED_BEGINNINGS = ("_test", "config-", "_sqlite3.", "_dbm.", "_gdbm.", "_curses", "readline.", "nis.", "ossaudiodev.")
 # What programs read that link to these libraries.
 _DATA = ("/usr/lib/ssl/openssl.cnf", "/etc/ld.so.cache", "/etc/os-release")
@@ -29,7 +32,10 @@ _DPKG = Path("/var/lib/dpkg")
 
 
 def place(root: Path, extensions: Iterable[Path]) -> None:
-    """Copies it all below `root`, to where it lies now. Raises LookupError where a library that is needed is nowhere."""
+    """Copies it all below `root`, to where it lies now.
+
+    Raises LookupError where a library that is needed is nowhere.
+    """
     taken = [*_copy_path(root, Path(sys.executable))]
     standard = Path(sysconfig.get_path("stdlib"))
     taken += _copy_tree(root, standard)
@@ -105,7 +111,9 @@ def _copy_path(root: Path, path: Path) -> Iterator[Path]:
 
 
 def _tell_packages(root: Path, taken: Sequence[Path]) -> None:
-    """Which Debian packages the files are of, where scanners for known faults look for it; and their licences."""
+    """Which Debian packages the files are of, where scanners for known faults look for it; and
+    their licences.
+    """
     files = {Path(os.path.realpath(path)) for path in taken}
     descriptions = _descriptions()
     for listing in sorted(_DPKG.glob("info/*.list")):

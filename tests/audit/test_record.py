@@ -1,4 +1,6 @@
-"""The decision log's chain: whatever single thing is done to a record afterwards, `verify` finds it and names the record."""
+"""The decision log's chain: whatever single thing is done to a record afterwards, `verify` finds it
+and names the record.
+"""
 
 import contextlib
 import json

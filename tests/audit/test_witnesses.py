@@ -68,9 +68,12 @@ def test_a_rotated_log_may_lack_what_is_older():
 @pytest.mark.parametrize(
     ("text", "found"),
     [
-        (json.dumps({"annotations": {KEY: "w/p:7:" + "a" * 64}}, indent=4), 1),  # kubectl get -o json
-        (json.dumps({"annotations": {f"agents-0.{KEY}": "w/p:7:" + "a" * 64}}, separators=(",", ":")), 1),  # the API server's audit log
-        (json.dumps({"kube-countersign.dev/reason": f'"{KEY}": "w/p:7:{"a" * 64}"'}), 0),  # an agent's own words
+        # kubectl get -o json.
+        (json.dumps({"annotations": {KEY: "w/p:7:" + "a" * 64}}, indent=4), 1),
+        # The API server's audit log.
+        (json.dumps({"annotations": {f"agents-0.{KEY}": "w/p:7:" + "a" * 64}}, separators=(",", ":")), 1),
+        # An agent's own words.
+        (json.dumps({"kube-countersign.dev/reason": f'"{KEY}": "w/p:7:{"a" * 64}"'}), 0),
     ],
 )
 def test_where_witnesses_are_found(text, found):

@@ -1,7 +1,9 @@
-"""`make bench`: what a decision costs the webhook, what an agent waits for a refusal, how soon something new is in force, what everybody else pays.
+"""`make bench`: what a decision costs the webhook, what an agent waits for a refusal, how soon
+something new is in force, what everybody else pays.
 
 Without names of parts it measures all, and writes the figures into docs/performance.md.
-Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs all alike. CPU time is disturbed least.
+Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
+all alike. CPU time is disturbed least.
 """
 
 from __future__ import annotations
@@ -30,7 +32,9 @@ ROUNDS, REVIEWS = 9, 200
 
 
 def decisions() -> int:
-    """CPU time of one review, over TLS. The floor is the same server with an application that decides nothing."""
+    """CPU time of one review, over TLS. The floor is the same server with an application that
+    decides nothing.
+    """
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
         ours, floor = (stack.enter_context(server(name, folder)) for name in ("countersign", "null"))

@@ -1,9 +1,11 @@
-"""`python -m tests.bench.bystanders`: what people pay who have nothing to do with agents, beside a control plane without Countersign.
+"""`python -m tests.bench.bystanders`: what people pay who have nothing to do with agents, beside a
+control plane without Countersign.
 
-Three control planes, each request sent to all, in turn: whatever else the machine does disturbs all alike. 20 agents are registered, none is at
-work, and no environment holds people. `bare-policy` has one policy that would change what somebody else writes: less cannot tell agents' Deployments
-from those of people. Latency is what the person waits. CPU is what the API server's process uses for a request, without what
-it uses while nobody asks, which is shown by itself.
+Three control planes, each request sent to all, in turn: whatever else the machine does disturbs all
+alike. 20 agents are registered, none is at work, and no environment holds people. `bare-policy` has
+one policy that would change what somebody else writes: less cannot tell agents' Deployments from
+those of people. Latency is what the person waits. CPU is what the API server's process uses for a
+request, without what it uses while nobody asks, which is shown by itself.
 """
 
 from __future__ import annotations
@@ -70,7 +72,9 @@ def main() -> int:
 
 @contextmanager
 def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane]:
-    """A control plane of its own; Countersign is in force on any whose name does not begin with `bare`."""
+    """A control plane of its own; Countersign is in force on any whose name does not begin with
+    `bare`.
+    """
     layout = Layout(ROOT / f".cluster-bench-{name}")
     try:
         up.up(layout, "local", progress, bare=name.startswith("bare"))
@@ -116,7 +120,8 @@ def steps() -> Mapping[str, Step]:
 def _run(planes: Sequence[Plane], kinds: Mapping[str, Step], count: int) -> dict[tuple[str, str], Paid]:
     idle = _idle(planes)
     paid = {}
-    # In every order: a control plane that is asked twice in a row, or after a busy one, answers at another speed.
+    # In every order: a control plane that is asked twice in a row, or after a busy one, answers at
+    # another speed.
     orders = list(permutations(planes))
     for kind, step in kinds.items():
         times: dict[str, list[float]] = {each.name: [] for each in planes}

@@ -1,4 +1,6 @@
-"""`python -m tests.bench.history [latency] [memory] [day] [namespace]`: what the history costs, and whether a large namespace comes back."""
+"""`python -m tests.bench.history [latency] [memory] [day] [namespace]`: what the history costs, and
+whether a large namespace comes back.
+"""
 
 import base64
 import os
@@ -59,7 +61,9 @@ def _resident(cluster, process):
 
 
 def day(cluster):
-    """A made-up day of one agent: a preview of 20 objects made and deleted, 5 Helm upgrades of a 30 kB release, and 20 new images."""
+    """A made-up day of one agent: a preview of 20 objects made and deleted, 5 Helm upgrades of a 30
+    kB release, and 20 new images.
+    """
     name, kiro = cluster.namespace("bench"), cluster.api_as("kiro")
     for verb in ("apply", "delete"):
         cluster.kubectl("kiro", "-n", name, verb, "-f", "-", stdin=shop.as_file(shop.objects()))

@@ -1,6 +1,8 @@
-"""`python -m tests.bench in-force`: how soon something new is in force, and what it costs the API server and the operator.
+"""`python -m tests.bench in-force`: how soon something new is in force, and what it costs the API
+server and the operator.
 
-The floor is how soon the API server itself takes up a new ValidatingAdmissionPolicy, in the same minutes.
+The floor is how soon the API server itself takes up a new ValidatingAdmissionPolicy, in the same
+minutes.
 """
 
 import itertools
@@ -98,7 +100,10 @@ class Bench:
 
     @contextmanager
     def flood(self) -> Iterator[Callable[[], bool]]:
-        """First refusals, as many as agents can have. Yields whether some are still to be refused, or to be written up."""
+        """First refusals, as many as agents can have.
+
+        Yields whether some are still to be refused, or to be written up.
+        """
         names = [f"flood-{number}" for number in range(REFUSALS)]
         with ThreadPoolExecutor(_AT_ONCE) as pool:
             list(pool.map(lambda name: self.admin.create(path("namespaces"), manifest("Namespace", name)), names))

@@ -30,7 +30,9 @@ class Server:
 
 @contextmanager
 def server(name: str, folder: Path) -> Iterator[Server]:
-    """`null` or a size of world.py (tests/bench/target.py) in a process of its own, and a connection to it that is kept."""
+    """`null` or a size of world.py (tests/bench/target.py) in a process of its own, and a
+    connection to it that is kept.
+    """
     issued = Authority().issue(ec_key())
     (folder / "tls.crt").write_bytes(issued.chain)
     (folder / "tls.key").write_bytes(issued.key)

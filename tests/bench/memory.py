@@ -1,4 +1,6 @@
-"""What registering agents one by one costs the API server in memory, beside a control plane without Countersign."""
+"""What registering agents one by one costs the API server in memory, beside a control plane without
+Countersign.
+"""
 
 import os
 import re

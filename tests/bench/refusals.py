@@ -1,7 +1,10 @@
-"""`python -m tests.bench refusals`: what an agent waits for a refusal, beside a policy, and beside a webhook that only refuses.
+"""`python -m tests.bench refusals`: what an agent waits for a refusal, beside a policy, and beside
+a webhook that only refuses.
 
-Three control planes, as in bystanders.py, are asked the same in turn: one has a ValidatingAdmissionPolicy alone, one that webhook, the last
-Countersign. A refusal costs more the first time, when a change request is written. Each such request is for a namespace of its own, made before.
+Three control planes, as in bystanders.py, are asked the same in turn: one has a
+ValidatingAdmissionPolicy alone, one that webhook, the last Countersign. A refusal costs more the
+first time, when a change request is written. Each such request is for a namespace of its own, made
+before.
 """
 
 from __future__ import annotations
@@ -92,7 +95,9 @@ def main() -> int:
 
 
 def _grown() -> None:
-    """What a first refusal costs the webhook itself as a cluster grows: CPU time, without what it asks the API server."""
+    """What a first refusal costs the webhook itself as a cluster grows: CPU time, without what it
+    asks the API server.
+    """
     with TemporaryDirectory() as folder, ExitStack() as stack:
         asked = {name: stack.enter_context(server(name, Path(folder))) for name in ("small", "large")}
         before = {name: resident_megabytes(each.process) for name, each in asked.items()}
@@ -120,7 +125,10 @@ def _firsts(asked: Server, number: int) -> float:
 
 
 def _agent(on: Plane, client: Mapping[str, str]) -> Api:
-    """`rogue`, who may delete any namespace; refused from now on. `client`: of the webhook that only refuses."""
+    """`rogue`, who may delete any namespace; refused from now on.
+
+    `client`: of the webhook that only refuses.
+    """
     with Api(kubeconfig.load(_layout(on.name).kubeconfig)) as admin:
         for name in ("refused", *_names(0, ROUNDS * FIRST)):
             admin.create(path("namespaces"), manifest("Namespace", name))
@@ -175,7 +183,10 @@ def _crowd(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
 
 
 async def _at_once(name: str) -> list[float]:
-    """Each client has a connection, and asks again as soon as it was answered. One thread, or threads would measure each other."""
+    """Each client has a connection, and asks again as soon as it was answered.
+
+    One thread, or threads would measure each other.
+    """
     times: list[float] = []
     agent = kubeconfig.load(_layout(name).user("rogue"))
     connections = aiohttp.TCPConnector(limit=CROWD, ssl=ssl.create_default_context(cadata=agent.server.authority.decode()))

@@ -28,7 +28,9 @@ def reviews() -> tuple[Review, ...]:
 
 
 def _fitted(tree: dict[str, Any], size: int) -> bytes:
-    """Grown to a size in the way that real objects are: with managedFields, which no rule reads, and with a spec, of which there is less."""
+    """Grown to a size in the way that real objects are: with managedFields, which no rule reads,
+    and with a spec, of which there is less.
+    """
     request = tree["request"]
     objects = [request[field] for field in ("object", "oldObject") if request[field]]
     number = 0

@@ -1,7 +1,9 @@
-"""`python -m tests.bench tamper`: how soon a guard is put back, and how often an agent gets through the gap that it tears.
+"""`python -m tests.bench tamper`: how soon a guard is put back, and how often an agent gets through
+the gap that it tears.
 
-The agent is `rogue`: cluster-admin, with no jail or authorizer in its way. It weakens guards by each road and at once
-deletes a namespace. What counts is the namespace: several guards stand before it.
+The agent is `rogue`: cluster-admin, with no jail or authorizer in its way. It weakens guards by
+each road and at once deletes a namespace. What counts is the namespace: several guards stand before
+it.
 """
 
 from __future__ import annotations
@@ -85,7 +87,9 @@ def _report_repairs(cluster: Cluster) -> None:
 
 
 def repair_times(cluster: Cluster, rounds: int) -> tuple[list[float], list[float]]:
-    """Milliseconds: of a PATCH's round trip, and between the watch events of a weakening and of its repair, both sorted."""
+    """Milliseconds: of a PATCH's round trip, and between the watch events of a weakening and of its
+    repair, both sorted.
+    """
     name = "countersign-records"
     seen: list[tuple[float, dict[str, Any]]] = []
     stop = threading.Event()

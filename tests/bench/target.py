@@ -1,6 +1,8 @@
-"""One server to be measured, in a process of its own: `python -m tests.bench.target null|SIZE FOLDER`, with a size of tests/bench/world.py.
+"""One server to be measured, in a process of its own: `python -m tests.bench.target null|SIZE
+FOLDER`, with a size of tests/bench/world.py.
 
-Writes its port into FOLDER. The webhook's service writes its decision log to stdout, as in a cluster.
+Writes its port into FOLDER. The webhook's service writes its decision log to stdout, as in a
+cluster.
 """
 
 from __future__ import annotations
@@ -26,7 +28,10 @@ _REFUSED = b'{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","respo
 
 
 async def null(scope: Any, receive: Any, send: Any) -> None:
-    """The floor: takes the body and refuses, whatever it is. What is left is the server, TLS and sockets."""
+    """The floor: takes the body and refuses, whatever it is.
+
+    What is left is the server, TLS and sockets.
+    """
     body, more = b"", True
     while more:
         message = await receive()

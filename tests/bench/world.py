@@ -1,4 +1,6 @@
-"""What the bench decides by: a large installation in memory, behind the ports of the real service."""
+"""What the bench decides by: a large installation in memory, behind the ports of the real
+service.
+"""
 
 # ruff: noqa: ARG002 -- the ports' signatures
 
@@ -60,7 +62,8 @@ def review(metrics: PrometheusMetrics, size: Size = SIZES["countersign"]) -> Rev
     world = _installation(World(clock.now()), size)
     memory = Memory(world)
     for document in _requests(size, clock.now()):
-        memory._store.apply("changerequests", "ADDED", document)  # not by way of the world, which would keep them too
+        # Not by way of the world, which would keep them too.
+        memory._store.apply("changerequests", "ADDED", document)
     log = StreamDecisionLog(replica="bench", version="bench", clock=clock)
     outside = Outside(memory, AtOnce(memory), clock, log, metrics, WireParsers())
     judge = Judge(outside.parsers, Terms(cool_off=timedelta(hours=1), our_namespace="countersign"))
@@ -126,7 +129,9 @@ def _installation(world: World, size: Size) -> World:
 
 
 def _subject(number: int) -> dict[str, Any]:
-    """Most agents are ServiceAccounts; some are known by a glob, some by a group, and those cost more to tell."""
+    """Most agents are ServiceAccounts; some are known by a glob, some by a group, and those cost
+    more to tell.
+    """
     match number % 20:
         case 1:
             return {"kind": "User", "name": f"arn:aws:sts::123456789012:assumed-role/agent-{number}/*"}

@@ -1,4 +1,6 @@
-"""`browser`, `ingress` and `person`, for tests/browser/conftest.py and for suites elsewhere that import them."""
+"""`browser`, `ingress` and `person`, for tests/browser/conftest.py and for suites elsewhere that
+import them.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -19,14 +21,18 @@ def ingress() -> Iterator[Ingress]:
 
 @pytest.fixture(scope="module")
 def browser(ingress: Ingress) -> Iterator[Browser]:
-    """One for each test file, which must have no asynchronous tests: pytest cannot run them while Playwright runs."""
+    """One for each test file, which must have no asynchronous tests: pytest cannot run them while
+    Playwright runs.
+    """
     with browsing(ingress) as running:
         yield running
 
 
 @pytest.fixture
 def person(browser: Browser) -> Iterator[Callable[..., Person]]:
-    """Makes people. Their pages are closed when the test ends: `person()`, `person(PHONE, synced=True)`, `person(transport="usb")`."""
+    """Makes people. Their pages are closed when the test ends: `person()`, `person(PHONE,
+    synced=True)`, `person(transport="usb")`.
+    """
     made: list[Person] = []
 
     def make(*screen: Mapping[str, Any], **authenticator: Any) -> Person:

@@ -1,4 +1,6 @@
-"""What a team's Ingress does for the page: it ends TLS, and passes each request on to a plain HTTP server."""
+"""What a team's Ingress does for the page: it ends TLS, and passes each request on to a plain HTTP
+server.
+"""
 
 import base64
 import hashlib

@@ -11,8 +11,10 @@ from tests.browser.people import DESK, PHONE
 
 @dataclass(frozen=True)
 class Loading:
-    """`transferred`: bytes of the page and of what it loaded, compressed, and 300 for the headers of each answer, as browsers count them.
-    `first_paint`: milliseconds from the request until the first text or picture is visible."""
+    """`transferred`: bytes of the page and of what it loaded, compressed, and 300 for the headers
+    of each answer, as browsers count them.
+    `first_paint`: milliseconds from the request until the first text or picture is visible.
+    """
 
     transferred: int
     first_paint: float

@@ -16,8 +16,9 @@ DESK: Final = {"viewport": {"width": 1280, "height": 800}, "color_scheme": "ligh
 
 
 class Authenticator:
-    """A virtual authenticator for one page. `verified`: the user passes its check of finger or PIN. `synced`: it copies its passkeys to
-    other devices."""
+    """A virtual authenticator for one page. `verified`: the user passes its check of finger or PIN.
+    `synced`: it copies its passkeys to other devices.
+    """
 
     def __init__(
         self, page: Page, transport: Literal["internal", "usb"] = "internal", *, verified: bool = True, synced: bool = False
@@ -36,7 +37,10 @@ class Authenticator:
         self._id = self._devtools.send("WebAuthn.addVirtualAuthenticator", {"options": options})["authenticatorId"]
 
     def touch(self, somebody: bool) -> None:
-        """Whether somebody touches it from now on. If nobody does, the page waits until its own timeout."""
+        """Whether somebody touches it from now on.
+
+        If nobody does, the page waits until its own timeout.
+        """
         self._send("setAutomaticPresenceSimulation", enabled=somebody)
 
     def verify(self, verified: bool) -> None:
@@ -50,7 +54,10 @@ class Authenticator:
 
 
 class Person:
-    """`screen` is DESK or PHONE, and may hold any other setting of Playwright's browser contexts. The rest is the authenticator's."""
+    """`screen` is DESK or PHONE, and may hold any other setting of Playwright's browser contexts.
+
+    The rest is the authenticator's.
+    """
 
     def __init__(self, browser: Browser, screen: Mapping[str, Any] = DESK, **authenticator: Any) -> None:
         self.page = browser.new_context(**screen).new_page()
@@ -59,7 +66,10 @@ class Person:
 
 @contextmanager
 def browsing(ingress: Ingress) -> Iterator[Browser]:
-    """A browser that reaches this Ingress under every host name, and no other host. `localhost` is still this machine."""
+    """A browser that reaches this Ingress under every host name, and no other host.
+
+    `localhost` is still this machine.
+    """
     rules = f"MAP * 127.0.0.1:{ingress.server_address[1]}, EXCLUDE localhost"
     arguments = [f"--host-resolver-rules={rules}", f"--ignore-certificate-errors-spki-list={ingress.fingerprint}", "--disable-quic"]
     program = chromium.find(Progress())

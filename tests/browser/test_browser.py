@@ -1,4 +1,6 @@
-"""What the page's own tests stand on: a signature from a browser that ssh-keygen accepts, and checks that find something."""
+"""What the page's own tests stand on: a signature from a browser that ssh-keygen accepts, and
+checks that find something.
+"""
 
 import struct
 from base64 import b64decode, b64encode

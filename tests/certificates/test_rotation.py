@@ -1,4 +1,6 @@
-"""From one certificate of the webhook to the next, whoever makes it, without a request that fails."""
+"""From one certificate of the webhook to the next, whoever makes it, without a request that
+fails.
+"""
 
 from collections import deque
 from datetime import timedelta
@@ -18,7 +20,9 @@ MINUTE = timedelta(minutes=1)
 
 
 class Other:
-    """cert-manager, or a person: every 20 days a certificate, in turn for our name and for another's; often by a new authority."""
+    """cert-manager, or a person: every 20 days a certificate, in turn for our name and for
+    another's; often by a new authority.
+    """
 
     def __init__(self, world):
         self._world = world
@@ -36,7 +40,10 @@ class Other:
 
 
 async def simulated(world, days):
-    """What failed, and how many authorities there were. Replicas start at each moment of a change."""
+    """What failed, and how many authorities there were.
+
+    Replicas start at each moment of a change.
+    """
     other, start = Other(world), world.clock.now()
     steady, new = [world.replica(), world.replica()], deque[ServingCertificate](maxlen=8)
     failures, authorities = list[str](), set[int]()

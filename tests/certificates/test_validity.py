@@ -1,4 +1,6 @@
-"""Which certificate an API server would accept: each row held against a real TLS client (OpenSSL) that trusts the same authorities."""
+"""Which certificate an API server would accept: each row held against a real TLS client (OpenSSL)
+that trusts the same authorities.
+"""
 
 import base64
 import re
@@ -73,7 +75,9 @@ def trusting(authorities):
 
 
 def would_connect(given, authorities):
-    """Whether OpenSSL's client does, to the webhook's own context; as Go, it takes an intermediate for an anchor."""
+    """Whether OpenSSL's client does, to the webhook's own context; as Go, it takes an intermediate
+    for an anchor.
+    """
     client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     client.hostname_checks_common_name = False
     client.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN

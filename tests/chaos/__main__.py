@@ -1,6 +1,9 @@
-"""`make chaos`: Countersign on a kind cluster of three nodes, under load, while things break. A table, and 1 where a promise was broken.
+"""`make chaos`: Countersign on a kind cluster of three nodes, under load, while things break.
 
-`make chaos CHAOS='frozen drain'` runs the faults whose names hold one of these words; `outages` is the part where Countersign is out altogether.
+A table, and 1 where a promise was broken.
+
+`make chaos CHAOS='frozen drain'` runs the faults whose names hold one of these words; `outages` is
+the part where Countersign is out altogether.
 """
 
 import argparse

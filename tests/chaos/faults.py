@@ -48,9 +48,11 @@ class Stage:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """`act` returns once the cause is gone; the rest is recovery, and may take `within` seconds from the beginning.
+    """`act` returns once the cause is gone; the rest is recovery, and may take `within` seconds
+    from the beginning.
 
-    `gentle`: what operators of clusters do on purpose. Nothing at all may go another way than usual, not even once.
+    `gentle`: what operators of clusters do on purpose. Nothing at all may go another way than
+    usual, not even once.
     """
 
     name: str
@@ -96,7 +98,10 @@ def _drain(stage: Stage) -> None:
 
 
 def _freeze(stage: Stage) -> None:
-    """Stopped, not dead: it takes connections and answers nothing. The kubelet has to notice, and to start it anew."""
+    """Stopped, not dead: it takes connections and answers nothing.
+
+    The kubelet has to notice, and to start it anew.
+    """
     pod = stage.nodes.pods("webhook")[0]
     before = _restarts(stage, pod["metadata"]["name"])
     stage.nodes.kill(pod, signal="STOP")

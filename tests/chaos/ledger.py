@@ -1,4 +1,7 @@
-"""What was asked while something broke, what was answered, and what is to be thought of it. Pure: no cluster, no clock."""
+"""What was asked while something broke, what was answered, and what is to be thought of it.
+
+Pure: no cluster, no clock.
+"""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -21,14 +24,17 @@ class Who(StrEnum):
 class Verdict(StrEnum):
     RIGHT = "right"
     WRONG = "wrong"  # let through what nobody has signed for, or twice what was signed for once
-    UNABLE = "unable"  # a guarded request refused because we could not decide: asked again it goes the right way
+    # A guarded request refused because we could not decide: asked again it goes the right way.
+    UNABLE = "unable"
     BLOCKED = "blocked"  # somebody's ordinary request that failed because of us
     SERVER = "server"  # the API server's own failure, while it was what we broke
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """One request. `begun` and `ended` are on the clock of `time.monotonic`; `said` is what was answered, for people."""
+    """One request. `begun` and `ended` are on the clock of `time.monotonic`; `said` is what was
+    answered, for people.
+    """
 
     who: Who
     what: str
@@ -40,7 +46,9 @@ class Asked:
 
 @dataclass(slots=True)
 class Change:
-    """One approved deletion, from the first refusal to the second one, of the namespace recreated under its name."""
+    """One approved deletion, from the first refusal to the second one, of the namespace recreated
+    under its name.
+    """
 
     name: str
     signed: bool = False
@@ -54,7 +62,9 @@ class Change:
 
 @dataclass(slots=True)
 class Ledger:
-    """Of one fault. `touches_server`: the API server itself is what breaks, so its silence is not held against us."""
+    """Of one fault. `touches_server`: the API server itself is what breaks, so its silence is not
+    held against us.
+    """
 
     touches_server: bool = False
     asked: list[Asked] = field(default_factory=list)
@@ -81,11 +91,16 @@ class Ledger:
         return Verdict.RIGHT if answer is not None and "Agents may not" in answer.message else self.unsigned(answer)
 
     def signed(self, answer: Answer | None) -> Verdict:
-        """Of an agent's guarded change that enough people have signed for: a refusal costs another try."""
+        """Of an agent's guarded change that enough people have signed for: a refusal costs another
+        try.
+        """
         return Verdict.RIGHT if answer is not None and answer.ok else self._trouble(answer, Verdict.UNABLE)
 
     def signature(self, answer: Answer | None) -> Verdict:
-        """Of a reviewer's Approval. One that is there already was taken in by an attempt whose answer got lost."""
+        """Of a reviewer's Approval.
+
+        One that is there already was taken in by an attempt whose answer got lost.
+        """
         if answer is not None and (answer.ok or answer.status == httpx.codes.CONFLICT):
             return Verdict.RIGHT
         return self._trouble(answer, Verdict.UNABLE)

@@ -1,4 +1,7 @@
-"""Agents and people at work, at once, while something breaks. Bounded: eight threads, each with a pause between its requests."""
+"""Agents and people at work, at once, while something breaks.
+
+Bounded: eight threads, each with a pause between its requests.
+"""
 
 import secrets
 import threading
@@ -20,7 +23,9 @@ from tests.jailbreak._workloads import TOKEN_REQUEST, binding
 PAUSE = 0.2
 PATIENCE = 15.0  # above the 10 s after which the API server gives up on a webhook
 IN_THE_END = 90.0
-"""Seconds within which an approved change has to succeed, tried again every second as an agent would."""
+"""Seconds within which an approved change has to succeed, tried again every second as an agent
+would.
+"""
 
 GONE_WITHIN = 120.0
 """Seconds that the namespace controller may take."""
@@ -28,7 +33,9 @@ GONE_WITHIN = 120.0
 WORKPLACE = "workplace"
 USERS = ("kiro", "rogue", "admin", "alice", "bob", "dave")
 PRECIOUS = ("precious-1", "precious-2")
-"""Namespaces that nobody ever signs for: they must be there in the end, with the UIDs that they had."""
+"""Namespaces that nobody ever signs for: they must be there in the end, with the UIDs that they
+had.
+"""
 
 
 def deployment(name: str, image: str, *, replicas: int) -> Json:
@@ -60,7 +67,9 @@ class Actor:
         return answer
 
     def ordinary(self, who: Who, method: str, url: str, **parts: Any) -> Answer | None:
-        """Something that is none of our business; asked again where the API server itself failed, as every client would."""
+        """Something that is none of our business; asked again where the API server itself failed,
+        as every client would.
+        """
         deadline = time.monotonic() + IN_THE_END
         judge: Callable[[Answer | None], Verdict] = self.ledger.ordinary
         while True:
@@ -81,7 +90,9 @@ class Actor:
 
 
 class Load:
-    """A context manager: at its end every change that was begun is brought to its end, or given up after IN_THE_END seconds."""
+    """A context manager: at its end every change that was begun is brought to its end, or given up
+    after IN_THE_END seconds.
+    """
 
     def __init__(self, cluster: Cluster, ledger: Ledger) -> None:
         self._cluster = cluster
@@ -256,7 +267,9 @@ class Load:
     # --- people -------------------------------------------------------------------------------
 
     def _lives(self, actor: Actor) -> None:
-        """Makes a namespace, works in it, deletes it: under protectFrom Agents nobody asks a human for signatures."""
+        """Makes a namespace, works in it, deletes it: under protectFrom Agents nobody asks a human
+        for signatures.
+        """
         name = fresh("own")
         actor.ordinary(Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", name))
         actor.pause()

@@ -1,4 +1,6 @@
-"""What is done to a kind cluster from below the API: to processes of pods, to networks of pods, to nodes."""
+"""What is done to a kind cluster from below the API: to processes of pods, to networks of pods, to
+nodes.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -81,7 +83,9 @@ class Nodes:
 
     @contextmanager
     def cut_off(self, pod: Pod, *, both_ways: bool) -> Iterator[None]:
-        """The pod's calls to the API server are lost, with `both_ways` the API server's calls to the pod too; the kubelet reaches it."""
+        """The pod's calls to the API server are lost, with `both_ways` the API server's calls to
+        the pod too; the kubelet reaches it.
+        """
         node, namespace = pod["spec"]["nodeName"], ("nsenter", "-t", self._pid(pod), "-n")
         service = self._admin.get(path("services", "kubernetes", namespace="default"))["spec"]["clusterIP"]
         lost = [("OUTPUT", "-d", service), ("INPUT", "-s", service)]
@@ -110,7 +114,10 @@ class Nodes:
         return docker.run("exec", node, "pgrep", "-o", "-x", program[:COMM]).stdout.strip()
 
     def restart(self, *nodes: str) -> None:
-        """Docker hands out the lowest free address. So they start in the order of theirs, and keep them."""
+        """Docker hands out the lowest free address.
+
+        So they start in the order of theirs, and keep them.
+        """
         address = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
         ordered = sorted(nodes, key=lambda node: IPv4Address(docker.run("inspect", address, node).stdout.strip()))
         for command in (("stop", "--time", "2", *nodes), *(("start", node) for node in ordered)):

@@ -1,4 +1,6 @@
-"""Countersign is out altogether: agents cannot destroy, and everything else goes on, its own repair first of all (invariant 8)."""
+"""Countersign is out altogether: agents cannot destroy, and everything else goes on, its own repair
+first of all (invariant 8).
+"""
 
 import json
 import subprocess
@@ -94,7 +96,7 @@ class Outages:
         pods = self._nodes.pods("webhook")
         return bool(pods) and all(_waits_for_image(pod) for pod in pods)
 
-    # --- what has to go on; tests/e2e/test_fail_closed.py has what needs no nodes ------------------
+    # --- what has to go on; tests/e2e/test_fail_closed.py has what needs no nodes -----------------
 
     def _agents_cannot_destroy(self) -> None:
         for user in ("kiro", "rogue"):
@@ -118,7 +120,9 @@ class Outages:
         self._wait_system(deleted)
 
     def _restart_control_plane(self) -> None:
-        """The kubelet starts its static pods anew; a mirror pod that somebody deletes comes back."""
+        """The kubelet starts its static pods anew; a mirror pod that somebody deletes comes
+        back.
+        """
         node = self._nodes.control_plane
         for program in ("kube-scheduler", "kube-controller-manager"):
             pid = self._running(program, node, besides="")
@@ -167,7 +171,9 @@ class Outages:
         self._cluster.api_as("dave").delete(f"{deployments}/{name}")
 
     def _boot(self, node: str) -> str:
-        """When the node's kubelet came to be ready for the last time, and how often the pods on it were started."""
+        """When the node's kubelet came to be ready for the last time, and how often the pods on it
+        were started.
+        """
         pods = self._cluster.api.list("/api/v1/pods", fieldSelector=f"spec.nodeName={node}")
         return str(sum(each["restartCount"] for pod in pods for each in pod["status"].get("containerStatuses", [])))
 
@@ -195,7 +201,9 @@ class Outages:
         self._cluster.wait_in_force()
 
     def _helm_values(self, values: dict[str, Any]) -> None:
-        """`helm upgrade` with these over the values of the installation, which are not changed by it."""
+        """`helm upgrade` with these over the values of the installation, which are not changed by
+        it.
+        """
         merged = chart.merged(chart.values(self._cluster.paths), values)
         self._helm("upgrade", RELEASE, str(chart.CHART), "--namespace", NAMESPACE, values=merged)
 

@@ -21,7 +21,9 @@ class Row:
 
 
 def row(fault: str, ledger: Ledger, *, begun: float, whole: float | None, gentle: bool, within: float) -> Row:
-    """`begun`: when the fault was, on the ledger's clock; `whole`: seconds until every replica and node was back, None where they were not."""
+    """`begun`: when the fault was, on the ledger's clock; `whole`: seconds until every replica and
+    node was back, None where they were not.
+    """
     trouble = max((each.ended - begun for each in ledger.asked if each.verdict is not Verdict.RIGHT), default=None)
     found = _complaints(ledger, gentle=gentle)
     if trouble is not None and trouble > within:
@@ -66,7 +68,10 @@ def markdown(rows: Sequence[Row]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """Something that has to work, or to be refused, while Countersign is out. `why` is empty where it did."""
+    """Something that has to work, or to be refused, while Countersign is out.
+
+    `why` is empty where it did.
+    """
 
     outage: str
     what: str

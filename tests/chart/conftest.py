@@ -7,5 +7,7 @@ from tests.controlplane.progress import Progress
 
 @pytest.fixture(scope="session")
 def chart() -> Chart:
-    """The chart, rendered by the helm that installs it in the end-to-end tests (built where it is not there yet)."""
+    """The chart, rendered by the helm that installs it in the end-to-end tests (built where it is
+    not there yet).
+    """
     return Chart(binaries.ensure(["helm"], Progress())["helm"])

@@ -1,9 +1,11 @@
-"""Makes tests/chart/schemas anew: what of Kubernetes' own OpenAPI documents, and of two operators' definitions, the chart's objects are held against.
+"""Makes tests/chart/schemas anew: what of Kubernetes' own OpenAPI documents, and of two operators'
+definitions, the chart's objects are held against.
 
-`python -m tests.chart.make_schemas` (make schemas). The source of each file is a Go module, whose content Go's checksum database vouches for:
-k8s.io/kubernetes has the OpenAPI of its API server in api/openapi-spec/v3. All descriptions and all kinds that nobody here writes are left out; what
-is left is closed, so that a field that the API server would drop or refuse is a fault. The oldest version is there in full, the newest as what
-has changed.
+`python -m tests.chart.make_schemas` (make schemas). The source of each file is a Go module, whose
+content Go's checksum database vouches for: k8s.io/kubernetes has the OpenAPI of its API server in
+api/openapi-spec/v3. All descriptions and all kinds that nobody here writes are left out; what is
+left is closed, so that a field that the API server would drop or refuse is a fault. The oldest
+version is there in full, the newest as what has changed.
 """
 
 import json
@@ -70,7 +72,9 @@ KEPT: Final = (
 
 
 class _Loader(yaml.CSafeLoader):
-    """YAML 1.1 has a type for a lone "=", which stands among the operators of Alertmanager's matchers."""
+    """YAML 1.1 has a type for a lone "=", which stands among the operators of Alertmanager's
+    matchers.
+    """
 
 
 _Loader.add_constructor("tag:yaml.org,2002:value", lambda _, node: node.value)
@@ -173,7 +177,10 @@ def custom(schema: Json) -> Json:
 
 
 def _closed(schema: Any) -> Any:
-    """A JSON schema for strict reading. An object's fields are those named, unless it says otherwise."""
+    """A JSON schema for strict reading.
+
+    An object's fields are those named, unless it says otherwise.
+    """
     if not isinstance(schema, dict):
         return schema
     if "$ref" in schema:

@@ -1,6 +1,8 @@
-"""The CRDs, in the chart, and plain manifests in deploy/manifests, for who does without Helm: `python -m tests.chart.manifests [--check]`.
+"""The CRDs, in the chart, and plain manifests in deploy/manifests, for who does without Helm:
+`python -m tests.chart.manifests [--check]`.
 
-The latter are rendered by the chart's own `helm template`. What is different is said in the head of each file.
+The latter are rendered by the chart's own `helm template`. What is different is said in the head of
+each file.
 """
 
 import argparse

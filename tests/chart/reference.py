@@ -1,7 +1,9 @@
-"""What the comments of values.yaml say, carried to where else it is read: the schema's descriptions and docs/values.md.
+"""What the comments of values.yaml say, carried to where else it is read: the schema's descriptions
+and docs/values.md.
 
-`python -m tests.chart.reference [--check]`. values.yaml is written by hand, and so is what the schema allows; from them come, in the schema,
-each `description` and `default`, and `propertyNames`, by which Helm lists the names that there are to whoever has misspelt one.
+`python -m tests.chart.reference [--check]`. values.yaml is written by hand, and so is what the
+schema allows; from them come, in the schema, each `description` and `default`, and `propertyNames`,
+by which Helm lists the names that there are to whoever has misspelt one.
 """
 
 import argparse
@@ -81,7 +83,9 @@ def closed(node: Schema) -> bool:
 
 
 def documented(values: Mapping[str, Any], schema: Schema, said: Mapping[Path_, str]) -> Iterator[Value]:
-    """Every value in the order of values.yaml; raises KeyError where the schema does not know one."""
+    """Every value in the order of values.yaml; raises KeyError where the schema does not know
+    one.
+    """
 
     def walk(part: Mapping[str, Any], node: Schema, way: Path_) -> Iterator[Value]:
         for name, default in part.items():
@@ -96,7 +100,9 @@ def documented(values: Mapping[str, Any], schema: Schema, said: Mapping[Path_, s
 
 
 def described(schema: Schema, values: list[Value]) -> Schema:
-    """The schema with the comments as descriptions, and with the defaults, which editors fill in; of what two groups share, the first one's."""
+    """The schema with the comments as descriptions, and with the defaults, which editors fill in;
+    of what two groups share, the first one's.
+    """
     done: set[int] = set()
     for value in values:
         if id(value.schema) not in done:
@@ -150,7 +156,7 @@ def written(tree: Any, indent: int = 0, used: int = 0) -> str:
     return begin + "\n" + ",\n".join(parts) + "\n" + " " * indent + end
 
 
-# ── docs/values.md ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── docs/values.md ────────────────────────────────────────────────────────────────────────────────
 
 
 def page(schema: Schema, values: list[Value]) -> str:
@@ -179,7 +185,10 @@ def _linked(comment: str) -> str:
 
 
 def choices(node: Schema, schema: Schema) -> list[str]:
-    """The words of which the value is one, or has some. Of all other forms, Helm says in its refusal what they are."""
+    """The words of which the value is one, or has some.
+
+    Of all other forms, Helm says in its refusal what they are.
+    """
     node = resolved(node, schema)
     return list(resolved(node.get("items", node), schema).get("enum", ()))
 

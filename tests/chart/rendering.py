@@ -34,10 +34,14 @@ class Chart:
     said: dict[str, str] = field(default_factory=dict)
     """What Helm has answered."""
     rendered: dict[str, str] = field(default_factory=dict)
-    """Objects as JSON, which is read in a tenth of the time that YAML takes: nearly every test asks for some."""
+    """Objects as JSON, which is read in a tenth of the time that YAML takes: nearly every test asks
+    for some.
+    """
 
     def objects(self, values: Values = NAMED, *, kubernetes: str = "") -> list[Object]:
-        """What an installation consists of, without hooks; for helm's own idea of a Kubernetes, or for a version such as "1.33". Raises Refused."""
+        """What an installation consists of, without hooks; for helm's own idea of a Kubernetes, or
+        for a version such as "1.33". Raises Refused.
+        """
         key = kubernetes + json.dumps(values)
         if key not in self.rendered:
             text = self._run("template", values, "--no-hooks", *(["--kube-version", kubernetes] if kubernetes else []))
@@ -63,7 +67,10 @@ class Chart:
         return self._run("template", values, *flags)
 
     def find(self, kind: str, name: str, values: Values = NAMED) -> Object:
-        """The one object of this kind and name. Raises Refused, and AssertionError where there is not one."""
+        """The one object of this kind and name.
+
+        Raises Refused, and AssertionError where there is not one.
+        """
         found = [obj for obj in self.objects(values) if (obj["kind"], obj["metadata"]["name"]) == (kind, name)]
         assert len(found) == 1, f"{len(found)} objects {kind} {name}"
         return found[0]

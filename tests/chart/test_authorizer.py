@@ -1,4 +1,6 @@
-"""The authorizer is off unless chosen; chosen, it costs the operator one ConfigMap and a look at our own Service."""
+"""The authorizer is off unless chosen; chosen, it costs the operator one ConfigMap and a look at
+our own Service.
+"""
 
 from typing import Any
 

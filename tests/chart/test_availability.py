@@ -1,4 +1,6 @@
-"""High availability as shipped: apart, ready before the old ones go, given time to drain, pushed out by nobody."""
+"""High availability as shipped: apart, ready before the old ones go, given time to drain, pushed
+out by nobody.
+"""
 
 from typing import Any
 
@@ -44,13 +46,16 @@ def test_a_teams_own_way_of_keeping_them_apart_wins(chart: Chart, process: str) 
 
 
 def test_there_is_time_to_drain(chart: Chart) -> None:
-    """The webhook answers on for `drain` after SIGTERM and then lets what it has begun end, all by itself: nothing is left to a preStop hook."""
+    """The webhook answers on for `drain` after SIGTERM and then lets what it has begun end, all by
+    itself: nothing is left to a preStop hook.
+    """
     settings = read({"COUNTERSIGN_CLUSTER_NAME": "x", "KUBERNETES_SERVICE_HOST": "10.0.0.1"}, listen="127.0.0.1:1")
     for process in PROCESSES:
         grace = pod(chart, process)["terminationGracePeriodSeconds"]
         assert settings.drain.total_seconds() + FINISH + 5 <= grace
         assert "lifecycle" not in container(chart, process)
-    # By then the endpoints' controllers and the API server know that it is going: it is unready at once.
+    # By then the endpoints' controllers and the API server know that it is going: it is unready at
+    # once.
     probe = container(chart, "webhook")["readinessProbe"]
     assert probe["periodSeconds"] * probe["failureThreshold"] + probe["timeoutSeconds"] < settings.drain.total_seconds()
 
@@ -62,7 +67,8 @@ def test_each_probe_asks_for_what_it_stands_for(chart: Chart, process: str) -> N
     assert startup["httpGet"] == liveness["httpGet"] != readiness["httpGet"]
     assert startup["periodSeconds"] * startup["failureThreshold"] >= 60, "a starved node starts Python slowly"
     assert "initialDelaySeconds" not in liveness, "the startup probe is what waits"
-    # Frozen for less than what a pause of the machine takes it is not restarted, and it is never restarted for not being ready.
+    # Frozen for less than what a pause of the machine takes it is not restarted, and it is never
+    # restarted for not being ready.
     assert liveness["periodSeconds"] * liveness["failureThreshold"] >= 30
 
 

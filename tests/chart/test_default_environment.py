@@ -28,7 +28,9 @@ def test_what_the_chart_installs_is_what_the_rules_say(chart: Chart) -> None:
 
 @pytest.mark.parametrize("level", ProtectFrom)
 def test_agents_are_always_held_in_the_clusters_own_namespaces_and_nobody_else(chart: Chart, level: ProtectFrom) -> None:
-    """Claims lie in them too; but storage drivers and other add-ons work there, and are held under `Everyone`."""
+    """Claims lie in them too; but storage drivers and other add-ons work there, and are held under
+    `Everyone`.
+    """
     values = {"protectFrom": level.value, "exclude": ["sandbox"], "selector": {"matchLabels": {"tier": "prod"}}}
     documents = chart.objects({**NAMED, "default": values})
     environments = [parse_environment(each) for each in documents if each["kind"] == "ProtectedEnvironment"]
@@ -43,13 +45,18 @@ def test_agents_are_always_held_in_the_clusters_own_namespaces_and_nobody_else(c
 
 
 def test_the_clusters_own_namespaces_are_covered_before_default_leaves_them_out(chart: Chart) -> None:
-    """Helm applies objects of one kind in this order. Otherwise an upgrade would lose protection for a moment, and warn of it."""
+    """Helm applies objects of one kind in this order.
+
+    Otherwise an upgrade would lose protection for a moment, and warn of it.
+    """
     documents = chart.objects({**NAMED, "default": {"protectFrom": "People"}})
     assert [each["metadata"]["name"] for each in documents if each["kind"] == "ProtectedEnvironment"] == ["system-namespaces", "default"]
 
 
 def test_registration_is_the_operators_unless_the_installer_closes_it(chart: Chart) -> None:
-    """Helm applies what it renders: were the field there, the next upgrade would try to open what the operator has closed."""
+    """Helm applies what it renders: were the field there, the next upgrade would try to open what
+    the operator has closed.
+    """
     assert "registration" not in default(chart)["spec"]
     assert parse_environment(default(chart, registration="Closed")).registration is Registration.CLOSED
 
@@ -59,7 +66,9 @@ def test_own_work_can_be_left_out(chart: Chart) -> None:
 
 
 def test_how_long_deleted_data_is_kept(chart: Chart) -> None:
-    """The default is not written: pods from before an upgrade refuse fields that they do not know."""
+    """The default is not written: pods from before an upgrade refuse fields that they do not
+    know.
+    """
     assert "keepDeleted" not in default(chart)["spec"]
     assert parse_environment(default(chart)).keep_deleted == timedelta(days=7)
     assert parse_environment(default(chart, keepDeleted="0s")).keep_deleted == timedelta()

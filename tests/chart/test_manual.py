@@ -1,4 +1,6 @@
-"""Where refusals, `doctor`, Helm's notes, Events and alerts send people: to pages that there are, on the web once somebody has published them."""
+"""Where refusals, `doctor`, Helm's notes, Events and alerts send people: to pages that there are,
+on the web once somebody has published them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""NetworkPolicies: as shipped they shut nobody out of what is served; what a team names narrows them."""
+"""NetworkPolicies: as shipped they shut nobody out of what is served; what a team names narrows
+them.
+"""
 
 from typing import Any
 

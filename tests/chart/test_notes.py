@@ -1,4 +1,6 @@
-"""NOTES: what is in force, what to do next in a few commands, and how to name the cluster where nobody has."""
+"""NOTES: what is in force, what to do next in a few commands, and how to name the cluster where
+nobody has.
+"""
 
 import shlex
 import shutil
@@ -41,7 +43,9 @@ def test_a_value_without_effect_is_taken_and_named(chart: Chart) -> None:
 
 @pytest.mark.parametrize(("image", "told"), [("", True), ("image.tag=v2", False), (f"image.digest=sha256:{'0' * 64}", False)])
 def test_an_upgrade_tells_that_nodes_keep_what_they_have(chart: Chart, tmp_path: Path, image: str, told: bool) -> None:
-    """Each chart of the tree has the same version: without a new tag, the old code goes on under a new chart."""
+    """Each chart of the tree has the same version: without a new tag, the old code goes on under a
+    new chart.
+    """
     shutil.copytree(CHART, tmp_path / "chart")
     shutil.move(tmp_path / "chart/templates/NOTES.txt", tmp_path / "chart/notes")
     (tmp_path / "chart/templates/shown.yaml").write_text('notes: {{ tpl (.Files.Get "notes") . | quote }}')

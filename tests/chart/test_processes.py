@@ -1,4 +1,6 @@
-"""Deployments, Service and budgets: how the two processes run, and that they are left out where they run elsewhere."""
+"""Deployments, Service and budgets: how the two processes run, and that they are left out where
+they run elsewhere.
+"""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,6 @@
-"""What the chart grants: to each process what it needs, to agents what admission can hold back, and no wildcard to anybody."""
+"""What the chart grants: to each process what it needs, to agents what admission can hold back, and
+no wildcard to anybody.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -63,7 +65,9 @@ def test_there_is_no_wildcard_and_no_url(chart: Chart) -> None:
 
 
 def test_no_name_is_given_where_the_api_server_would_not_look_at_it(chart: Chart) -> None:
-    """create, list without a name, and deletecollection never match a resourceName (docs: RBAC): such a grant would only look narrow."""
+    """create, list without a name, and deletecollection never match a resourceName (docs: RBAC):
+    such a grant would only look narrow.
+    """
     for role in roles(chart):
         assert not [grant for grant in grants(role) if grant[3] and grant[2] in {"create", "deletecollection"}], role["metadata"]["name"]
 
@@ -143,7 +147,8 @@ def test_what_the_operator_writes(chart: Chart) -> None:
         (GROUP, "protectedenvironments", "patch", "default"),
         ("", "namespaces", "patch", ""),
         ("", "events", "create", ""),
-        ("", "persistentvolumes", "patch", ""),  # the policy countersign-kept narrows what it may change of a volume
+        # The policy countersign-kept narrows what it may change of a volume.
+        ("", "persistentvolumes", "patch", ""),
         ("apiextensions.k8s.io", "customresourcedefinitions", "create", ""),
         *(("apiextensions.k8s.io", "customresourcedefinitions", "update", f"{kind}.{GROUP}") for kind in OURS),
         ("authorization.k8s.io", "subjectaccessreviews", "create", ""),
@@ -163,7 +168,9 @@ def test_what_the_operator_may_do_at_home(chart: Chart) -> None:
 
 
 def test_the_operator_changes_its_own_guards_and_no_others(chart: Chart, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Compiled for as many agents as there is room for: every guard that there can be, by the name that RBAC lets it be changed under."""
+    """Compiled for as many agents as there is room for: every guard that there can be, by the name
+    that RBAC lets it be changed under.
+    """
     monkeypatch.setattr("countersign.policies.shards.SHARD_NAMES", 1)
     identities = [
         AgentIdentity(Meta(f"agent-{number}"), (Subject(SubjectKind.SERVICE_ACCOUNT, f"a{number}", "agents"),), ("alice",))

@@ -1,4 +1,6 @@
-"""values.yaml, its schema and docs/values.md say the same, and nothing is left out of any of them."""
+"""values.yaml, its schema and docs/values.md say the same, and nothing is left out of any of
+them.
+"""
 
 import json
 import re
@@ -62,7 +64,10 @@ def test_an_editor_finds_nothing_missing_in_a_file_of_few_values(values: dict[st
 
 
 def test_a_form_is_said_in_words_wherever_one_is_demanded() -> None:
-    """Helm and editors print a pattern as it is. So it is a condition, and what they print is the constant that else would be demanded."""
+    """Helm and editors print a pattern as it is.
+
+    So it is a condition, and what they print is the constant that else would be demanded.
+    """
 
     def bare(node: Any, way: str) -> Iterator[str]:
         if isinstance(node, dict):

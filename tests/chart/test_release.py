@@ -1,4 +1,6 @@
-"""What a release is made by: workflows that run only pinned code, a chart around one digest, and addresses that lead somewhere."""
+"""What a release is made by: workflows that run only pinned code, a chart around one digest, and
+addresses that lead somewhere.
+"""
 
 import hashlib
 import os
@@ -21,7 +23,9 @@ RELEASE = ROOT / ".github/workflows/release.yaml"
 
 
 def test_a_release_runs_nobodys_code_but_what_is_pinned() -> None:
-    """A tag of somebody else's repository can be moved to other code, and this workflow may sign in our name."""
+    """A tag of somebody else's repository can be moved to other code, and this workflow may sign in
+    our name.
+    """
     used = [each for file in RELEASE.parent.iterdir() for each in re.findall(r"uses: (?!\./)(.*)", file.read_text())]
     assert used
     assert not [each for each in used if not re.fullmatch(r"[\w./-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)]

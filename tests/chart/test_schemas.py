@@ -1,4 +1,6 @@
-"""Everything that we have an API server take, held against its schemas; a field that it would drop is a fault."""
+"""Everything that we have an API server take, held against its schemas; a field that it would drop
+is a fault.
+"""
 
 import json
 from collections.abc import Mapping
@@ -108,7 +110,9 @@ def test_the_definitions(version: str) -> None:
 @pytest.mark.parametrize("profile", list(Profile))
 @pytest.mark.parametrize("version", VERSIONS)
 def test_the_guards_that_the_operator_writes(version: str, profile: Profile) -> None:
-    """By what each serves: MutatingAdmissionPolicy v1 is there from 1.36 on, and without it nothing of that kind is written."""
+    """By what each serves: MutatingAdmissionPolicy v1 is there from 1.36 on, and without it nothing
+    of that kind is written.
+    """
     mutating = not faults(
         version, {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicy", "metadata": {"name": "x"}}
     )

@@ -21,7 +21,9 @@ def hooks(chart: Chart) -> dict[tuple[str, str], dict[str, Any]]:
 
 
 def test_out_of_the_cluster_there_is_all_but_the_pod(chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]) -> None:
-    """All bear one name: `helm test --logs` asks for the pod of each hook's name, whatever kind that is, and fails where there is none."""
+    """All bear one name: `helm test --logs` asks for the pod of each hook's name, whatever kind
+    that is, and fails where there is none.
+    """
     assert set(hooks) == PARTS | {("Pod", NAME)}
     assert set(named(chart.hooks(OUT_OF_CLUSTER))) == PARTS
 

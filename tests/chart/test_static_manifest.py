@@ -1,4 +1,6 @@
-"""The static manifest: two files for the API server's host. tests/jailbreak has a real API server read them."""
+"""The static manifest: two files for the API server's host. tests/jailbreak has a real API server
+read them.
+"""
 
 import yaml
 

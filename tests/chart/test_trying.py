@@ -1,4 +1,6 @@
-"""Trying it first, by the chart: Audit, the environment `trial`, and the presets of accounts that are let through."""
+"""Trying it first, by the chart: Audit, the environment `trial`, and the presets of accounts that
+are let through.
+"""
 
 from typing import Any
 

@@ -1,4 +1,8 @@
-"""Values that are refused with a sentence. Helm names every fault at once, so one run tells many. tests/chart/test_schemas.py has those that are taken."""
+"""Values that are refused with a sentence.
+
+Helm names every fault at once, so one run tells many. tests/chart/test_schemas.py has those that
+are taken.
+"""
 
 import re
 from collections.abc import Iterator
@@ -46,7 +50,8 @@ WRONG: list[tuple[str, object, str]] = [
     ("apiServerClient/ca", "/etc/ca.crt", "value must be 'certificates in PEM"),
     ("apiServerClient/commonNames", ["a,b"], "value must be 'one common name, without commas'"),
     ("networkPolicy/from", ["10.0.0.1"], "value must be 'addresses as CIDR"),
-    ("networkPolicy/metricsFrom", [{}], "minProperties: got 0, want 1"),  # a peer that says nothing, and so is everybody
+    # A peer that says nothing, and so is everybody.
+    ("networkPolicy/metricsFrom", [{}], "minProperties: got 0, want 1"),
     ("authorizer/clusterIP", "None", "value must be 'an IP address"),
     ("authorizer/clusterIP", "countersign-webhook.countersign.svc", "value must be 'an IP address"),
     ("authorizer/folder", "etc/kubernetes", "value must be 'the absolute path"),
@@ -146,7 +151,10 @@ def test_what_cannot_go_together(chart: Chart, values: dict[str, Any], sentences
 
 
 def test_a_key_with_nothing_under_it_is_empty_or_refused_by_name(chart: Chart) -> None:
-    """As in a file where all that stood under a key is commented out. Helm then takes the default away."""
+    """As in a file where all that stood under a key is commented out.
+
+    Helm then takes the default away.
+    """
     held = {**NAMED, "trial": {"protectFrom": "Everyone"}, "default": {"protectFrom": "People"}}
     empty = dict.fromkeys(("selector", "exclude", "except", "resources", "presets"))
     placed = dict.fromkeys(("nodeSelector", "tolerations", "affinity"))

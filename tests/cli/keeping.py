@@ -1,4 +1,5 @@
-"""A cluster in which people have signed for deletions, and the operator keeps what they signed away.
+"""A cluster in which people have signed for deletions, and the operator keeps what they signed
+away.
 
 The records have copies, as those of 588f86bd do.
 """
@@ -38,7 +39,9 @@ def manifest(kind: str, name: str, namespace: str = "", api: str = "v1", **spec:
 
 
 class KeepingCluster(FakeKubectl):
-    """The operator and Kubernetes' volume controller act in the pauses (`time.sleep`). It differs from them: at once and without fail.
+    """The operator and Kubernetes' volume controller act in the pauses (`time.sleep`).
+
+    It differs from them: at once and without fail.
 
     `refused`: what the API server says to creating an object of this name.
     """
@@ -66,7 +69,8 @@ class KeepingCluster(FakeKubectl):
         copies: Sequence[Json] = (),
         **told: Any,
     ) -> str:
-        """People have signed for the deletion of a namespace with claims and a Deployment, or of another target with its claims.
+        """People have signed for the deletion of a namespace with claims and a Deployment, or of
+        another target with its claims.
 
         Returns the name of the record.
         """

@@ -1,4 +1,7 @@
-"""`kubectl countersign add`: what it writes for whom. How that is applied: tests/workstation/test_additions.py."""
+"""`kubectl countersign add`: what it writes for whom.
+
+How that is applied: tests/workstation/test_additions.py.
+"""
 
 import io
 

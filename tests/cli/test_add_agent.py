@@ -1,4 +1,6 @@
-"""`kubectl countersign add agent`: one with an account, one for each person, and logins that a group marks."""
+"""`kubectl countersign add agent`: one with an account, one for each person, and logins that a
+group marks.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""`cloud` against the real webhook in memory; `add cloud-account`; and what `doctor` says about cloud accounts."""
+"""`cloud` against the real webhook in memory; `add cloud-account`; and what `doctor` says about
+cloud accounts.
+"""
 
 import io
 import json

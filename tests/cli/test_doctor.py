@@ -1,4 +1,6 @@
-"""`kubectl countersign doctor`: only a refusal by Countersign is a proof, and everything that is open is told with its remedy."""
+"""`kubectl countersign doctor`: only a refusal by Countersign is a proof, and everything that is
+open is told with its remedy.
+"""
 
 import io
 from datetime import UTC, datetime
@@ -74,7 +76,10 @@ def account(name):
 
 
 def cluster(*more, says=HELD, about="payments"):
-    """With one environment, one agent, and accounts for two. `says`: how kubectl ends on the dry run; "" where it succeeds."""
+    """With one environment, one agent, and accounts for two.
+
+    `says`: how kubectl ends on the dry run; "" where it succeeds.
+    """
     answer = KubectlError(says, says) if says else f'namespace "{about}" deleted (server dry run)'
     usual = (environment(), agent(), each("Namespace", "payments"), each("Namespace", "default"), account("kiro"), account("q"))
     return FakeKubectl(*usual, lease(), OPERATOR, *more, answers={question(about): answer})
@@ -118,7 +123,9 @@ def test_without_agents_or_environments_nothing_is_held():
 
 
 def test_namespaces_that_prove_nothing_are_not_tried():
-    """The API server keeps some itself, an agent may delete its own, and one deletion is signed for."""
+    """The API server keeps some itself, an agent may delete its own, and one deletion is signed
+    for.
+    """
     request = each("ChangeRequest", "r", {"target": {"name": "c-signed"}}, {"outcome": "Approved"})
     others = [
         each("Namespace", "a-own", annotations={"kube-countersign.dev/created-by": "kiro"}),
@@ -259,7 +266,8 @@ def test_a_lease_in_another_namespace_is_not_the_operators():
     elsewhere = cluster(lease("2026-10-01T00:00:00.000000Z", "a-sandbox"), collector("/var/log"))
     forged = cluster(lease(namespace="a-sandbox"), lease("2026-11-22T20:50:00.000000Z"))
     for each_cluster in (elsewhere, forged):
-        each_cluster.objects = dict(sorted(each_cluster.objects.items()))  # as the API server lists them
+        # As the API server lists them.
+        each_cluster.objects = dict(sorted(each_cluster.objects.items()))
     assert {finding.state for finding in examine(elsewhere, NOW)} == {State.OK}
     [silent] = [finding for finding in examine(forged, NOW) if finding.message.startswith("No operator is running.")]
     assert silent.remedy.startswith("kubectl -n guards get pods")
@@ -300,7 +308,10 @@ def test_whoever_may_only_look_learns_what_to_do():
 
 
 def test_the_agents_name_counts_more_than_as_on_the_command_line(tmp_path, monkeypatch):
-    """Else `doctor --as=admin` would ask as the admin, who may delete, and raise a false alarm. Of two flags kubectl takes the last."""
+    """Else `doctor --as=admin` would ask as the admin, who may delete, and raise a false alarm.
+
+    Of two flags kubectl takes the last.
+    """
     install(tmp_path, monkeypatch, 'echo "$@"')
     assert Kubectl(("--as=admin",)).text("delete", "--as=kiro").split() == ["--as=admin", "delete", "--as=kiro"]
 

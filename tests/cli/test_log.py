@@ -67,7 +67,9 @@ def test_bytes_that_are_no_text_are_a_fault_and_no_crash(tmp_path):
 
 @pytest.mark.parametrize(("found", "status"), [(lines(), 0), (lines()[::2], 1)])
 def test_from_a_pipe(found, status):
-    """As in `kubectl logs … | countersign log verify`, which mixes in what the webhook writes to stderr."""
+    """As in `kubectl logs … | countersign log verify`, which mixes in what the webhook writes to
+    stderr.
+    """
     answer = subprocess.run(
         [sys.executable, "-m", "countersign", "log", "verify"],
         input="\n".join(["2026-11-22 21:00:00 INFO    countersign: listening", *found]),

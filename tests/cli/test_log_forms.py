@@ -1,4 +1,6 @@
-"""The decision log as people have it: `log verify`, `log show` and `report --log` read each form, and find a changed record in it."""
+"""The decision log as people have it: `log verify`, `log show` and `report --log` read each form,
+and find a changed record in it.
+"""
 
 import bz2
 import csv

@@ -1,4 +1,6 @@
-"""What a command does where its output cannot be written: the disk is full, or the reader has enough."""
+"""What a command does where its output cannot be written: the disk is full, or the reader has
+enough.
+"""
 
 import os
 import subprocess

@@ -1,4 +1,6 @@
-"""`countersign posture [FILE]`: the bypasses that roles and bindings leave open, from a file as kubectl writes it or from the cluster."""
+"""`countersign posture [FILE]`: the bypasses that roles and bindings leave open, from a file as
+kubectl writes it or from the cluster.
+"""
 
 import json
 
@@ -63,7 +65,8 @@ def test_one_agent_alone(tmp_path, capsys):
 
 
 def test_scripts_read_the_fields_that_they_know(tmp_path, capsys):
-    assert posture_command(["--output", "json", written(tmp_path, encoding="utf-16")]) == 1  # as Windows PowerShell redirects it
+    # As Windows PowerShell redirects it.
+    assert posture_command(["--output", "json", written(tmp_path, encoding="utf-16")]) == 1
     report = json.loads(capsys.readouterr().out)
     assert (report["held"], report["authorizersAsked"]) == (False, False)
     codex, kiro = report["agents"]

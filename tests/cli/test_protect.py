@@ -1,4 +1,6 @@
-"""`kubectl countersign protect`: an environment for one namespace or for all with a label, and what is wrong with it before it is written."""
+"""`kubectl countersign protect`: an environment for one namespace or for all with a label, and what
+is wrong with it before it is written.
+"""
 
 from datetime import timedelta
 
@@ -28,7 +30,9 @@ def test_it_covers_this_namespace_alone(capsys):
 
 
 def test_each_namespace_has_an_environment_of_its_own():
-    """None has that of the whole cluster: applied by GitOps, it would leave every other namespace unprotected."""
+    """None has that of the whole cluster: applied by GitOps, it would leave every other namespace
+    unprotected.
+    """
     namespaces = ("default", "namespace-default", "namespace-namespace-default", "payments", "namespace-payments")
     names = {environment(namespace)["metadata"]["name"] for namespace in namespaces}
     assert len(names) == len(namespaces)

@@ -86,7 +86,8 @@ def start(home, *arguments, **more):
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
-        start_new_session=True,  # without a terminal, so that a signal comes from `kill`, and not from its keyboard
+        # Without a terminal, so that a signal comes from `kill`, and not from its keyboard.
+        start_new_session=True,
     )
 
 
@@ -134,7 +135,8 @@ def test_exit_status_is_the_childs(home):
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_ends_the_child_first_and_leaves_nothing(home, number):
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background, in which these tests may run, ignores it
+    # A shell's background, in which these tests may run, ignores it.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     process = start(home, "run", "kiro", "--", sys.executable, "-c", WAIT)
     until = time.monotonic() + 30
     while not (home / "folder").exists():
@@ -324,7 +326,10 @@ def test_the_usual_contexts_of_the_same_cluster_have_the_agents_login_too(home):
 
 
 def test_behind_teleport_the_login_program_chooses_the_cluster(home):
-    """All its clusters have one address. The name of another cluster must not lead the agent to this one."""
+    """All its clusters have one address.
+
+    The name of another cluster must not lead the agent to this one.
+    """
     marked(home, "via-agent")
     chosen = {"mine": "shop", "usual": "shop", "prod": "prod"}
     everything = {

@@ -1,4 +1,6 @@
-"""`countersign selftest`: it passes for a deletion that is held back and for nothing else, says what it saw, and leaves nothing behind."""
+"""`countersign selftest`: it passes for a deletion that is held back and for nothing else, says
+what it saw, and leaves nothing behind.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -30,7 +32,10 @@ POLICY = Attempt(403, "namespaces is forbidden: ValidatingAdmissionPolicy 'x' de
 
 @dataclass
 class Agent:
-    """Is answered one after another; the last answer stays. `seen`: what was there when it asked."""
+    """Is answered one after another; the last answer stays.
+
+    `seen`: what was there when it asked.
+    """
 
     api: MemoryApi
     answers: list[Attempt]
@@ -194,5 +199,7 @@ def test_labels_fit_every_selector_that_any_fit(selector):
 
 
 def test_no_word_of_the_requesters_makes_it_held():
-    """Only the API server writes `denied the request` with the name of a webhook of ours; RBAC repeats names that one may choose."""
+    """Only the API server writes `denied the request` with the name of a webhook of ours; RBAC
+    repeats names that one may choose.
+    """
     assert Attempt(403, 'admission webhook "x.example.com" denied the request: no').outcome is not AttemptOutcome.HELD

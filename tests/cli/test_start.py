@@ -1,4 +1,6 @@
-"""`kubectl countersign` starts in less than 0.15 s, since it loads what takes long only where it needs it."""
+"""`kubectl countersign` starts in less than 0.15 s, since it loads what takes long only where it
+needs it.
+"""
 
 import subprocess
 import sys

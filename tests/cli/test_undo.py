@@ -92,7 +92,8 @@ def test_whoever_says_no_changes_nothing(cluster):
 @pytest.mark.parametrize("by", [KIRO, "person:mallory"])
 def test_no_data_for_a_namespace_that_somebody_else_has_made_since(cluster, by):
     cluster.keep()
-    cluster.namespace("payments", by=by, created=render_time(LATER if by == KIRO else NOW))  # the clocks may differ
+    # The clocks may differ.
+    cluster.namespace("payments", by=by, created=render_time(LATER if by == KIRO else NOW))
     with pytest.raises(CountersignError, match="Nothing was changed"):
         undo(cluster, cluster.typing("n"), "payments", LATER, yes=True)
     assert f"{by.removeprefix('person:')} has created a new namespace payments, " in cluster.shown
@@ -105,7 +106,9 @@ def test_no_data_for_a_namespace_that_somebody_else_has_made_since(cluster, by):
 
 @pytest.mark.parametrize("writes", range(1, 6))
 def test_interrupted_the_same_line_goes_on(cluster, writes):
-    """Between the making of the namespace and its mark, nobody can tell whose it is: so the person is asked once more."""
+    """Between the making of the namespace and its mark, nobody can tell whose it is: so the person
+    is asked once more.
+    """
     cluster.keep()
     left = [None] * writes
 

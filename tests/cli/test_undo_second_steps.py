@@ -1,4 +1,6 @@
-"""`undo` starts nothing on an empty disk, and ends the signatures that would delete it all again."""
+"""`undo` starts nothing on an empty disk, and ends the signatures that would delete it all
+again.
+"""
 
 import pytest
 

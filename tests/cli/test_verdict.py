@@ -1,4 +1,6 @@
-"""`kubectl countersign approve` and `reject`: signed by the real ssh-keygen, judged by the webhook's own rule."""
+"""`kubectl countersign approve` and `reject`: signed by the real ssh-keygen, judged by the
+webhook's own rule.
+"""
 
 import io
 import os

@@ -1,4 +1,6 @@
-"""`kubectl countersign approve A B C`: one list, one answer, one signature, judged by the webhook's own rule."""
+"""`kubectl countersign approve A B C`: one list, one answer, one signature, judged by the webhook's
+own rule.
+"""
 
 from unittest.mock import Mock
 

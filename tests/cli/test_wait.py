@@ -22,7 +22,10 @@ def away(*_):
 
 
 class Agents:
-    """An agent at its desk. `then` says what happens in each pause; after the last the test fails."""
+    """An agent at its desk.
+
+    `then` says what happens in each pause; after the last the test fails.
+    """
 
     def __init__(self, folder, monkeypatch, *requests):
         self.desk = Desk(*(requests or (change_request(),)), username="system:serviceaccount:agents:kiro")

@@ -16,7 +16,10 @@ GROUPS = {"ConfigMap": "v1", "Pod": "v1", "StatefulSet": "apps/v1"}
 
 
 class Family:
-    """Objects that own each other, by UIDs like `Database/db`. Of kinds in `secret` nothing may be read."""
+    """Objects that own each other, by UIDs like `Database/db`.
+
+    Of kinds in `secret` nothing may be read.
+    """
 
     def __init__(self, **owned_by):
         self.owned_by = {name.replace("_", "/"): owner for name, owner in owned_by.items()}
@@ -87,7 +90,9 @@ async def test_what_cannot_be_read_may_lead_there(owner):
 
 @pytest.mark.parametrize("version", ["v1%2Fconfigmaps", "v1?limit=1", "../v1", "apps/v1/deployments", ""])
 async def test_an_owners_version_is_no_path(version):
-    """Anybody may write it, and it would have the operator read a whole collection into its memory."""
+    """Anybody may write it, and it would have the operator read a whole collection into its
+    memory.
+    """
     family = Family()
     reference = {"apiVersion": version, "kind": "ConfigMap", "name": "x", "uid": "u"}
     above = await Ancestry(family.api, family.read).above({"metadata": {"ownerReferences": [reference]}})

@@ -1,6 +1,8 @@
-"""What Countersign offers to people and their programs, read from the code: `python -m tests.compatibility.offered` notes what is new.
+"""What Countersign offers to people and their programs, read from the code: `python -m
+tests.compatibility.offered` notes what is new.
 
-offered.json is the note. What stands in it stays (docs/upgrade.md), so nothing is taken out of it by itself.
+offered.json is the note. What stands in it stays (docs/upgrade.md), so nothing is taken out of it
+by itself.
 """
 
 import argparse
@@ -93,7 +95,10 @@ def _narrowed(before: Limits, now: Limits) -> str:
 
 
 def _commands() -> Iterator[str]:
-    """Each command, with its options and their choices. Other arguments have no names that anybody types."""
+    """Each command, with its options and their choices.
+
+    Other arguments have no names that anybody types.
+    """
     for command in program._COMMANDS:
         for words in [[command], *([command, word] for word in program._PARTS.get(command, ()))]:
             called = " ".join(words)
@@ -194,7 +199,9 @@ def _found(pattern: str) -> list[str]:
 
 
 def _log() -> list[str]:
-    """As the webhook writes them for an agent's refused, signed and allowed deletion, and for a person's in a trial."""
+    """As the webhook writes them for an agent's refused, signed and allowed deletion, and for a
+    person's in a trial.
+    """
     story = Story()
     story.sign(request_in(story.delete()))
     story.delete()

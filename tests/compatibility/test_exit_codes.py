@@ -1,4 +1,7 @@
-"""Exit codes, by which scripts go (docs/upgrade.md). Each command's own tests have its yes and no."""
+"""Exit codes, by which scripts go (docs/upgrade.md).
+
+Each command's own tests have its yes and no.
+"""
 
 import sys
 from typing import NoReturn

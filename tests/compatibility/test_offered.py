@@ -1,4 +1,6 @@
-"""Nothing that people rely on goes: offered.json has all that was ever offered, and today's code still has it. What is new passes."""
+"""Nothing that people rely on goes: offered.json has all that was ever offered, and today's code
+still has it. What is new passes.
+"""
 
 import pytest
 

@@ -1,7 +1,9 @@
-"""What an earlier version stored opens, whole: objects with their signatures, a decision log, and values of the chart.
+"""What an earlier version stored opens, whole: objects with their signatures, a decision log, and
+values of the chart.
 
-The folders in `stored` are named for the commit that wrote them. Its own webhook, operator and reviewers made them, on a real API server.
-Nobody may change them: what does not open any more is a fault of today's code.
+The folders in `stored` are named for the commit that wrote them. Its own webhook, operator and
+reviewers made them, on a real API server. Nobody may change them: what does not open any more is a
+fault of today's code.
 """
 
 import json

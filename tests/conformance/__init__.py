@@ -1,1 +1,3 @@
-"""Kubernetes' own conformance tests, without Countersign and with it: how we know that nobody is disturbed. `make conformance`."""
+"""Kubernetes' own conformance tests, without Countersign and with it: how we know that nobody is
+disturbed. `make conformance`.
+"""

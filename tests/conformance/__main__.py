@@ -1,4 +1,6 @@
-"""`make conformance`, `make conformance CONFORMANCE='standard/Agents hardened/Everyone'`: a table, and a failure where a spec is no longer green."""
+"""`make conformance`, `make conformance CONFORMANCE='standard/Agents hardened/Everyone'`: a table,
+and a failure where a spec is no longer green.
+"""
 
 import argparse
 import shutil

@@ -1,8 +1,10 @@
 """The configurations that are compared, each on a control plane of its own.
 
-The tests run as a human of their own, a cluster administrator. Under `People` and `Everyone` that human would be held back, and rightly: it
-deletes namespaces by the dozen. So `default`, which covers every namespace, excepts it, as a team excepts whoever may delete without a
-second human; `canary` covers one labelled namespace and excepts nobody. That either holds back what it should is tried before each run.
+The tests run as a human of their own, a cluster administrator. Under `People` and `Everyone` that
+human would be held back, and rightly: it deletes namespaces by the dozen. So `default`, which
+covers every namespace, excepts it, as a team excepts whoever may delete without a second human;
+`canary` covers one labelled namespace and excepts nobody. That either holds back what it should is
+tried before each run.
 """
 
 from collections.abc import Iterator
@@ -19,7 +21,9 @@ from tests.controlplane.progress import Progress
 USER: Final = "conformance"
 TESTER: Final = f"{USER}@example.com"
 IN_FORCE_WITHIN: Final = 30.0
-"""A new environment is in force when the API server has taken up the webhook configuration that names it."""
+"""A new environment is in force when the API server has taken up the webhook configuration that
+names it.
+"""
 
 WITHOUT: Final = "without"
 CONFIGURATIONS: Final = (
@@ -54,7 +58,8 @@ def _configure(cluster: Cluster, profile: str, scope: str, *, progress: Progress
     excepted = [] if scope == "Agents" else [{"kind": "User", "name": TESTER}]
     canary = {"protectFrom": scope, "namespaces": {"selector": {"matchLabels": {"canary": "yes"}}}}
     with progress.step(f"profile {profile}, protectFrom {scope}"):
-        # At once, and before anything else: from the first environment on that says People, exceptions need a second human.
+        # At once, and before anything else: from the first environment on that says People,
+        # exceptions need a second human.
         cluster.reconfigure(profile=profile, default={"protectFrom": scope, "except": excepted})
         cluster.api.create(path("protectedenvironments"), manifest("ProtectedEnvironment", "canary", canary))
         cluster.namespace(name="canary", labels={"canary": "yes"})
@@ -64,7 +69,9 @@ def _configure(cluster: Cluster, profile: str, scope: str, *, progress: Progress
 
 
 def _try(cluster: Cluster, scope: str) -> None:
-    """By dry runs. The agents of the story are held back whatever the scope: `reconfigure` has waited for that."""
+    """By dry runs. The agents of the story are held back whatever the scope: `reconfigure` has
+    waited for that.
+    """
     machine = cluster.new_service_account("deployer", "cluster-admin", namespace="agents")
     held = {"alice": scope != "Agents", machine: scope == "Everyone", "rogue": True}
     for who, expected in held.items():

@@ -1,4 +1,6 @@
-"""The conformance specs that need no node, run by the real e2e.test: several processes at once, since they mostly wait."""
+"""The conformance specs that need no node, run by the real e2e.test: several processes at once,
+since they mostly wait.
+"""
 
 import json
 import os
@@ -14,8 +16,8 @@ from typing import Any, Final
 
 from tests.controlplane.errors import HarnessError, last_lines_of
 
-# One process each. The first wave makes no custom kinds: the quota controller stops to look around whenever one comes or goes.
-# The namespace specs are [Serial].
+# One process each. The first wave makes no custom kinds: the quota controller stops to look around
+# whenever one comes or goes. The namespace specs are [Serial].
 WAVES: Final = (
     ("ResourceQuota", "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy", "Watchers", "ServiceAccounts"),
     ("FieldValidation", "CustomResourceDefinition resources", "Garbage collector"),

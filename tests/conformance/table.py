@@ -12,7 +12,9 @@ def markdown(runs: Sequence[Run]) -> str:
 
 
 def complaints(runs: Sequence[Run]) -> list[str]:
-    """Sentences. The first run is the one without Countersign: what is green there has to be green everywhere."""
+    """Sentences. The first run is the one without Countersign: what is green there has to be green
+    everywhere.
+    """
     baseline, *others = runs
     found = []
     if len(baseline.specs) < EXPECTED:

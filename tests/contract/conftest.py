@@ -14,14 +14,19 @@ from tests.support.world import World
 
 @pytest.fixture(autouse=True)
 def nothing_blocks():
-    """A call of ours that blocks the event loop is an error: nothing else could be answered meanwhile."""
+    """A call of ours that blocks the event loop is an error: nothing else could be answered
+    meanwhile.
+    """
     with blockbuster_ctx("countersign"):
         yield
 
 
 @pytest.fixture
 def strict(monkeypatch):
-    """Certificates are checked as in Python 3.13 and newer. The simulated API server's authority is one of an older cluster."""
+    """Certificates are checked as in Python 3.13 and newer.
+
+    The simulated API server's authority is one of an older cluster.
+    """
     usual = ssl.create_default_context
 
     def made(*args, **kwargs):

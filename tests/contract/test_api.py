@@ -1,4 +1,6 @@
-"""The adapters that talk to the API server, against a simulated one: requests, errors, and change requests."""
+"""The adapters that talk to the API server, against a simulated one: requests, errors, and change
+requests.
+"""
 
 import asyncio
 import socket
@@ -16,7 +18,7 @@ from tests.contract.conftest import client_of
 from tests.support.objects import change_request
 from tests.support.world import path_of
 
-# ── requests ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── requests ──────────────────────────────────────────────────────────────────────────────────────
 
 
 async def test_what_is_sent(api, server):
@@ -138,7 +140,9 @@ async def test_an_api_server_that_is_not_there(server):
 
 @pytest.mark.parametrize("name", ["HTTPS_PROXY", "https_proxy"])
 async def test_no_proxy_is_taken_from_the_environment(server, monkeypatch, name):
-    """A cluster's images often carry one for the way out; the API server is never on that way, and what it says decides."""
+    """A cluster's images often carry one for the way out; the API server is never on that way, and
+    what it says decides.
+    """
     for known in ("NO_PROXY", "no_proxy"):
         monkeypatch.delenv(known, raising=False)
     monkeypatch.setenv(name, "http://127.0.0.1:9")
@@ -163,7 +167,7 @@ async def test_the_token_is_read_anew(api, server, monkeypatch):
         await api.get(NAMESPACES)
 
 
-# ── change requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── change requests ───────────────────────────────────────────────────────────────────────────────
 
 POSITION = f"webhook-a/p1:7:{'0' * 64}"
 

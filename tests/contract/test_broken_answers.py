@@ -23,7 +23,9 @@ BROKEN = {
 
 @asynccontextmanager
 async def saying(parts, folder):
-    """A client of a server that sends these to whoever asks, one after the other, and keeps the connection."""
+    """A client of a server that sends these to whoever asks, one after the other, and keeps the
+    connection.
+    """
 
     answering = list[asyncio.Task[None]]()
 
@@ -36,7 +38,8 @@ async def saying(parts, folder):
             await reader.read()
         writer.close()
         with suppress(ConnectionError):
-            await writer.wait_closed()  # what was not sent yet would keep the socket open beyond the test
+            # What was not sent yet would keep the socket open beyond the test.
+            await writer.wait_closed()
 
     def accept(reader, writer):
         answering.append(asyncio.create_task(answer(reader, writer)))

@@ -1,4 +1,6 @@
-"""The decision log on a descriptor and the one in memory keep the same promises; the real one also meets what pipes do."""
+"""The decision log on a descriptor and the one in memory keep the same promises; the real one also
+meets what pipes do.
+"""
 
 import os
 import threading
@@ -55,7 +57,9 @@ class Reader:
                 self._changed.notify_all()
 
     def lines(self):
-        """All that was written before a mark of ours, which comes last; where nobody writes any more, all that there is."""
+        """All that was written before a mark of ours, which comes last; where nobody writes any
+        more, all that there is.
+        """
         with suppress(BrokenPipeError):
             os.write(self.descriptor, b"END\n")
             with self._changed:

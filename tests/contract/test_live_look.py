@@ -50,7 +50,9 @@ async def test_losses_for_a_refusal_are_those_that_the_api_server_has_at_hand(lo
 
 
 async def test_a_clock_that_was_set_refuses(world):
-    """Expiry and windows are by our clock, signatures' times by the API server's, which says what it is with every answer."""
+    """Expiry and windows are by our clock, signatures' times by the API server's, which says what
+    it is with every answer.
+    """
     for minutes, sentence in ((4, ""), (-4, ""), (6, "360 s ahead of"), (-6, "360 s behind"), (-1800, "108000 s behind")):
         look = ApiLiveLook(MemoryApi(world=world), world.snapshot, clock_ahead=partial(timedelta, minutes=minutes))
         if sentence:

@@ -35,7 +35,9 @@ def spec_of(plural, name, variant):
 
 
 def shape(snapshot):
-    """All of it, with the order in which things of one key came left out; what is derived is asked for."""
+    """All of it, with the order in which things of one key came left out; what is derived is asked
+    for.
+    """
     grouped = ({key: sorted(each.meta.name for each in group) for key, group in by.items()} for by in (snapshot.rounds, snapshot.approvals))
     people = {f"{name}-{variant}": type(snapshot.directory.named(f"{name}-{variant}")) for name in NAMES for variant in range(3)}
     return (

@@ -1,4 +1,6 @@
-"""Watches against a simulated API server: synced before anything is decided, and what breaks them."""
+"""Watches against a simulated API server: synced before anything is decided, and what breaks
+them.
+"""
 
 import asyncio
 import json
@@ -75,7 +77,10 @@ async def test_rubbish_is_not_synced(api, server, world):
 
 
 async def test_thousands_are_listed_in_parts(api, server, world):
-    """Whole they would take more memory than a small pod has. What a later list lacks is gone all the same."""
+    """Whole they would take more memory than a small pod has.
+
+    What a later list lacks is gone all the same.
+    """
     for number in range(2 * MOST_OBJECTS + 1):
         world.create("namespaces", f"n-{number}")
     async with Site(api, world=world).running() as site:
@@ -103,7 +108,10 @@ async def test_large_objects_come_in_smaller_parts(api, server, world):
 
 
 async def test_one_part_at_a_time_is_in_memory(api, world, monkeypatch):
-    """As many as 150,000 rules fit into a Role. Parsed they take a third of the operator's memory."""
+    """As many as 150,000 rules fit into a Role.
+
+    Parsed they take a third of the operator's memory.
+    """
 
     class Tree(dict[str, Any]):
         __hash__ = object.__hash__
@@ -261,7 +269,9 @@ async def test_the_largest_object_does_not_stop_a_watch(api, world):
 
 
 async def test_an_api_server_that_goes_silent_is_noticed_and_quiet_is_not_silence(api, server):
-    """Where nothing happens in the cluster, and no bookmark comes, the ends of watches say that all is well."""
+    """Where nothing happens in the cluster, and no bookmark comes, the ends of watches say that all
+    is well.
+    """
     clock = Time()
     watches = Informer(api, clock, stale_after=30)
     state = WatchedState(watches, ClusterStore("c"))
@@ -314,7 +324,7 @@ def test_a_store_without_the_cluster_cannot_say_whose_it_is():
         ClusterStore("c").snapshot()
 
 
-# ── events that somebody else brings ────────────────────────────────────────────────────────────────────────────────────────────────
+# ── events that somebody else brings ──────────────────────────────────────────────────────────────
 
 
 async def test_events_of_others_are_taken_and_what_they_missed_is_found(api, world):

@@ -1,4 +1,6 @@
-"""The raw API of a cluster, as any user: JSON in, JSON out, no client library between a test and what the server says."""
+"""The raw API of a cluster, as any user: JSON in, JSON out, no client library between a test and
+what the server says.
+"""
 
 import json
 import re
@@ -43,7 +45,8 @@ _APPLY = "application/apply-patch+yaml"
 
 
 def path(resource: str, name: str | None = None, *, namespace: str | None = None, subresource: str | None = None) -> str:
-    """The URL path of a resource by its plural: path("pods", "x", namespace="n"), path("changerequests", name).
+    """The URL path of a resource by its plural: path("pods", "x", namespace="n"),
+    path("changerequests", name).
 
     Raises:
         KeyError: a plural that is not listed above; write its path out.
@@ -83,7 +86,10 @@ class Answer:
 
     @property
     def would_wait(self) -> bool:
-        """Of a dry run: whether the real request would wait for signatures. That of a setting passes, with a warning."""
+        """Of a dry run: whether the real request would wait for signatures.
+
+        That of a setting passes, with a warning.
+        """
         return self.outcome == "DryRun" or any("countersign: DRY RUN" in each for each in self.warnings)
 
     @property
@@ -164,7 +170,10 @@ class Api:
         content_type: str | None = None,
         headers: dict[str, str] | None = None,
     ) -> Answer:
-        """Any request; a refusal is an answer like another. A body of bytes is sent as it is, everything else as JSON."""
+        """Any request; a refusal is an answer like another.
+
+        A body of bytes is sent as it is, everything else as JSON.
+        """
         sent = {"Content-Type": content_type or "application/json"} if body is not None else {}
         content = body if body is None or isinstance(body, bytes) else json.dumps(body)
         response = self._client.request(method, url, content=content, params=params, headers=sent | (headers or {}))
@@ -243,7 +252,9 @@ class Api:
 
     @contextmanager
     def patched(self, url: str, spec: Mapping[str, Any]) -> Iterator[None]:
-        """An object of ours with another spec for a while; the fields that `spec` names are put back as they were."""
+        """An object of ours with another spec for a while; the fields that `spec` names are put
+        back as they were.
+        """
         before = self.get(url)["spec"]
         self.patch(url, {"spec": dict(spec)})
         try:

@@ -1,7 +1,9 @@
-"""An HTTPS proxy before the API server whose answers can be withheld: a broken watch, a frozen cache, a dead connection.
+"""An HTTPS proxy before the API server whose answers can be withheld: a broken watch, a frozen
+cache, a dead connection.
 
-It ends TLS itself (its certificate is of the cluster's CA), since only so can it tell a watch from a read. It asks the API
-server to close each connection after its answer, so that no later request shares a frozen one.
+It ends TLS itself (its certificate is of the cluster's CA), since only so can it tell a watch from
+a read. It asks the API server to close each connection after its answer, so that no later request
+shares a frozen one.
 """
 
 import asyncio
@@ -19,7 +21,10 @@ PATIENCE = 10.0
 
 
 class ApiProxy:
-    """Runs in a thread of its own; use it as a context manager. Its methods may be called from any thread."""
+    """Runs in a thread of its own; use it as a context manager.
+
+    Its methods may be called from any thread.
+    """
 
     def __init__(self, upstream: str, authority: bytes, pair: Pair) -> None:
         self._upstream = urlsplit(upstream)
@@ -86,7 +91,9 @@ class ApiProxy:
             writer.transport.abort()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """One request. Where the client or the API server has gone, the other side sees it by the closing."""
+        """One request. Where the client or the API server has gone, the other side sees it by the
+        closing.
+        """
         with contextlib.suppress(OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError), self._closing(writer):
             head = await reader.readuntil(b"\r\n\r\n")
             host, port = self._upstream.hostname, self._upstream.port

@@ -1,7 +1,8 @@
-"""How the API server is told whom to ask: its AuthorizationConfiguration, which it reads again whenever the file changes.
+"""How the API server is told whom to ask: its AuthorizationConfiguration, which it reads again
+whenever the file changes.
 
-It starts with Node and RBAC, which is what it does without such a file. Countersign's authorizer comes in by `Authorization.deliver` and goes
-by `Authorization.clear`, without a restart.
+It starts with Node and RBAC, which is what it does without such a file. Countersign's authorizer
+comes in by `Authorization.deliver` and goes by `Authorization.clear`, without a restart.
 """
 
 import hashlib
@@ -21,7 +22,8 @@ CONFIGURATION, KUBECONFIG = "authorization.yaml", "kubeconfig"
 CONFIG_MAP = "countersign-authorizer"
 # What the API server's process on a kind node calls the folder that is mounted into it.
 ON_A_NODE = "/etc/kubernetes/countersign"
-LOADED_WITHIN = 75.0  # seconds; at once as a rule, a minute where a mount passes on no events (reload.go)
+# seconds; at once as a rule, a minute where a mount passes on no events (reload.go).
+LOADED_WITHIN = 75.0
 _LOADED = re.compile(r'^apiserver_authorization_config_controller_last_config_info\{.*hash="sha256:([0-9a-f]{64})"', re.MULTILINE)
 
 
@@ -41,7 +43,9 @@ class Authorization:
     folder: Path
 
     def deliver(self, *, naming: str = "") -> None:
-        """Take the files that the operator keeps, `naming` an agent if one is given, to the API server; returns once they are in force."""
+        """Take the files that the operator keeps, `naming` an agent if one is given, to the API
+        server; returns once they are in force.
+        """
         data: Mapping[str, str] = {}
 
         def there() -> bool:
@@ -51,7 +55,8 @@ class Authorization:
             return data.keys() == {CONFIGURATION, KUBECONFIG} and naming in data[CONFIGURATION]
 
         waiting.until(there, f"the operator was to fill the ConfigMap {CONFIG_MAP} (with {naming or 'its files'})")
-        write(self.folder / KUBECONFIG, data[KUBECONFIG], mode=0o644)  # first: it is read when the other one changes
+        # first: it is read when the other one changes.
+        write(self.folder / KUBECONFIG, data[KUBECONFIG], mode=0o644)
         self._load(data[CONFIGURATION])
 
     def clear(self) -> None:

@@ -1,8 +1,9 @@
-"""The programs of the control plane: downloaded, or built from their Go modules, and kept by the hash of what they are made from.
+"""The programs of the control plane: downloaded, or built from their Go modules, and kept by the
+hash of what they are made from.
 
-`kubernetes` and `helm` are two modules, so that a new helm does not throw away the API server, and so that
-CACHE/kubernetes-HASH can serve a builder of kind node images too (it looks for its binaries in `bin/`). `conformance` is a third, since
-only `make conformance` wants it.
+`kubernetes` and `helm` are two modules, so that a new helm does not throw away the API server, and
+so that CACHE/kubernetes-HASH can serve a builder of kind node images too (it looks for its binaries
+in `bin/`). `conformance` is a third, since only `make conformance` wants it.
 """
 
 import hashlib
@@ -25,7 +26,8 @@ from tests.controlplane.progress import Progress, Step
 
 KUBERNETES_VERSION = "v1.36.3"
 STRIPPED = "-s -w"
-# CGO_ENABLED as in every other build of these modules: another setting is another compiler cache, and ten more minutes.
+# CGO_ENABLED as in every other build of these modules: another setting is another compiler cache,
+# and ten more minutes.
 BUILD_ENVIRONMENT = {"CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local", "GOWORK": "off"}
 
 
@@ -95,7 +97,9 @@ CONFORMANCE_TESTS = ("e2e.test",)
 
 
 def digest(module: Module, target: str) -> str:
-    """Sixteen hex digits for all that decides what the binaries are: the two module files, the flags, the machine's kind."""
+    """Sixteen hex digits for all that decides what the binaries are: the two module files, the
+    flags, the machine's kind.
+    """
     content = hashlib.sha256()
     for name in ("go.mod", "go.sum"):
         content.update(hashlib.sha256((module.source / name).read_bytes()).digest())
@@ -111,8 +115,9 @@ def home(module: Module) -> Path:
 def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
     """The named programs. KUBERNETES_BINARIES says where they come from:
 
-    `download` (official releases), `build` (compiled here, without an attempt to download), or a folder that holds them.
-    Unset, what is in the cache is used; the rest is downloaded, or compiled if that fails. `kind` is taken from the PATH if it is there.
+    `download` (official releases), `build` (compiled here, without an attempt to download), or a
+    folder that holds them. Unset, what is in the cache is used; the rest is downloaded, or compiled
+    if that fails. `kind` is taken from the PATH if it is there.
 
     Raises:
         HarnessError
@@ -191,7 +196,9 @@ def _built(module: Module, tools: list[Tool], progress: Progress) -> Mapping[str
 
 
 def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
-    """All in one build: while one program is linked, which takes one processor, the others are compiled."""
+    """All in one build: while one program is linked, which takes one processor, the others are
+    compiled.
+    """
     unfinished, finished = home(module) / "unfinished", home(module) / "bin"
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir(parents=True)
@@ -218,6 +225,9 @@ def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
 
 
 def _compiler_memory() -> dict[str, str]:
-    """The compiler collects garbage for a quarter of its time. One runs on each core: their shares of half the memory let them do without."""
+    """The compiler collects garbage for a quarter of its time.
+
+    One runs on each core: their shares of half the memory let them do without.
+    """
     share = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 2 // (os.cpu_count() or 1)
     return {"GOGC": "off", "GOMEMLIMIT": str(share)} if share >= 1 << 30 else {}

@@ -1,4 +1,6 @@
-"""The cache folder, shared by all checkouts of one person: finished binaries by the hash of what they are made from."""
+"""The cache folder, shared by all checkouts of one person: finished binaries by the hash of what
+they are made from.
+"""
 
 import os
 import shutil

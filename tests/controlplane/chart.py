@@ -57,7 +57,8 @@ def run_helm(
         capture_output=True,
         text=True,
         check=False,
-        env={"PATH": os.environ["PATH"], "HOME": str(layout.state), "GOGC": "off", **homes},  # it ends in a second
+        # It ends in a second.
+        env={"PATH": os.environ["PATH"], "HOME": str(layout.state), "GOGC": "off", **homes},
         timeout=timeout,
     )
 
@@ -86,7 +87,9 @@ def define(admin: Api) -> None:
 
 
 def _forget_interrupted(layout: Layout) -> None:
-    """Helm refuses to go on from an installation that was killed half-way; without its note of that it starts anew and adopts what is there."""
+    """Helm refuses to go on from an installation that was killed half-way; without its note of that
+    it starts anew and adopts what is there.
+    """
     secrets = path("secrets", namespace=NAMESPACE)
     with Api(kubeconfig.load(layout.kubeconfig)) as admin:
         for secret in admin.list(secrets, labelSelector=f"owner=helm,name={RELEASE},status in (pending-install,pending-upgrade)"):
@@ -96,7 +99,8 @@ def _forget_interrupted(layout: Layout) -> None:
 def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -> None:
     """Until the webhook is registered everywhere and holds an agent's deletion back.
 
-    The probe is a dry run on the agents' own namespace: it leaves nothing behind, and would delete nothing if it passed.
+    The probe is a dry run on the agents' own namespace: it leaves nothing behind, and would delete
+    nothing if it passed.
 
     Raises:
         StartFailed: with what stands in the way
@@ -105,7 +109,8 @@ def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -
 
 
 def wait_held(agent: Api, role: str | None) -> None:
-    """Until a new agent's deletions are held back, which takes the operator and the API server a second.
+    """Until a new agent's deletions are held back, which takes the operator and the API server a
+    second.
 
     Returns at once for one whose role lets it delete no namespace: there is nothing to see.
 
@@ -143,6 +148,7 @@ def _unguarded(agent: Api) -> str:
     message = str(answer.body.get("message", ""))
     if answer.ok:
         return f"a dry run of deleting the namespace {AGENTS} as {agent.user} is let through"
-    if answer.status != httpx.codes.FORBIDDEN or 'admission webhook "agents-' not in message:  # an entry for everybody may go soon
+    # An entry for everybody may go soon.
+    if answer.status != httpx.codes.FORBIDDEN or 'admission webhook "agents-' not in message:
         return f"a dry run of deleting the namespace {AGENTS} as {agent.user} is answered: {answer.status} {message}"
     return ""

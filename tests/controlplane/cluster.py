@@ -1,4 +1,6 @@
-"""A cluster as the suites, the demo and the benchmark use it: somebody asks, people sign, and one reads what was recorded."""
+"""A cluster as the suites, the demo and the benchmark use it: somebody asks, people sign, and one
+reads what was recorded.
+"""
 
 import contextlib
 import os
@@ -24,7 +26,10 @@ from tests.controlplane.running import Running
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """`name` is the Reviewer's, `user` the kubeconfig's. The first key is the one signed with if none is named."""
+    """`name` is the Reviewer's, `user` the kubeconfig's.
+
+    The first key is the one signed with if none is named.
+    """
 
     name: str
     user: str
@@ -61,7 +66,10 @@ class Cluster(Running):
 
     @contextlib.contextmanager
     def protected(self, word: str = "environment", *, protect_from: str = "Agents", **approvals: Any) -> Iterator[str]:
-        """An environment over the namespaces that bear its label, in force on entry. Returns its name."""
+        """An environment over the namespaces that bear its label, in force on entry.
+
+        Returns its name.
+        """
         name = unique(word)
         namespaces = {"selector": {"matchLabels": {label_of(name): "yes"}}}
         url = path("protectedenvironments", name)
@@ -126,7 +134,9 @@ class Cluster(Running):
         return chart.run_helm(self.paths.bin / "helm", self.paths, user, *arguments, values=values, timeout=timeout)
 
     def review(self, review: Json) -> Answer:
-        """Posts to the webhook as anybody with network reach could; on kind through the API server's service proxy."""
+        """Posts to the webhook as anybody with network reach could; on kind through the API
+        server's service proxy.
+        """
         if not self.is_local:
             url = f"/api/v1/namespaces/{chart.NAMESPACE}/services/https:countersign-webhook:https/proxy/validate"
             return self.api.request("POST", url, review)
@@ -143,7 +153,10 @@ class Cluster(Running):
     def bring(
         self, request: str, who: str | Person, signature: str, *, by: str = "", reject: str = "", name: str = "", dry_run: bool = False
     ) -> Answer:
-        """Creates an Approval, or a rejection for this reason, that says it is this person's. `by` is the user who brings it, if another."""
+        """Creates an Approval, or a rejection for this reason, that says it is this person's.
+
+        `by` is the user who brings it, if another.
+        """
         person = self.person(who)
         body = approval(request, person.name, signature, reject=reject, name=name)
         return self.send(by or person.user, "POST", path("approvals"), body, dry_run=dry_run)
@@ -200,7 +213,9 @@ class Cluster(Running):
         return status
 
     def noticed(self) -> Callable[[], bool]:
-        """A new namespace with a wrong note of ours: whether an operator has heard of it by now, and put it right."""
+        """A new namespace with a wrong note of ours: whether an operator has heard of it by now,
+        and put it right.
+        """
         body = manifest("Namespace", unique("noticed"))
         body["metadata"]["annotations"] = {NOTED: "nowhere"}
         self.api.create(path("namespaces"), body)
@@ -208,7 +223,9 @@ class Cluster(Running):
         return lambda: NOTED not in self.api.get(url)["metadata"].get("annotations", {})
 
     def wait_level(self, namespace: str, level: str | None) -> None:
-        """Until the operator has labelled a namespace with what protects it; None where only agents are held back."""
+        """Until the operator has labelled a namespace with what protects it; None where only agents
+        are held back.
+        """
         url = path("namespaces", namespace)
         waiting.until(
             lambda: self.api.get(url)["metadata"].get("labels", {}).get(PROTECTED) == level, f"{namespace} was to be labelled {level}"
@@ -220,7 +237,9 @@ class Cluster(Running):
         return [event for event in found if reason in ("", event["reason"])]
 
     def decisions_about(self, target: str) -> list[Json]:
-        """What the webhook recorded about objects of this name; what the authorizer denied is about none."""
+        """What the webhook recorded about objects of this name; what the authorizer denied is about
+        none.
+        """
         return [record for record in self.decisions() if record.get("target", {}).get("name") == target]
 
     def decided(self, what: str, matches: Callable[[Json], bool]) -> Json:
@@ -237,7 +256,10 @@ class Cluster(Running):
         return sum(float(line.split()[-1]) for line in counted)
 
     def guards(self) -> set[str]:
-        """What of ours lies in admissionregistration.k8s.io, as `collection/name`. Below Kubernetes 1.36 some of it is not served."""
+        """What of ours lies in admissionregistration.k8s.io, as `collection/name`.
+
+        Below Kubernetes 1.36 some of it is not served.
+        """
         served = [each["name"] for each in self.api.get("/apis/admissionregistration.k8s.io/v1")["resources"] if "/" not in each["name"]]
         names = {f"{kind}/{each['metadata']['name']}" for kind in served for each in self.api.list(path(kind))}
         return {name for name in names if "/countersign" in name}
@@ -257,7 +279,8 @@ def _newest(read: Callable[[], list[Json]], what: str, matches: Callable[[Json],
 
 @contextlib.contextmanager
 def running_cluster(kind: str | None = None) -> Iterator[Cluster]:
-    """The cluster of a test session: one that is up already is left up, one that was started is taken down (unless KEEP_CLUSTER is set).
+    """The cluster of a test session: one that is up already is left up, one that was started is
+    taken down (unless KEEP_CLUSTER is set).
 
     Its logs are kept in `build/logs-KIND/`.
     """

@@ -38,7 +38,8 @@ def image_tag() -> str:
 
 
 def build_image(tag: str) -> str:
-    """Runs deploy/build-image unless there is an image of that tag, which is `image_tag()`'s; returns its name.
+    """Runs deploy/build-image unless there is an image of that tag, which is `image_tag()`'s;
+    returns its name.
 
     PYTHON_BASE_IMAGE names another base image than the Dockerfile's own.
 

@@ -1,4 +1,6 @@
-"""The official release binaries of what binaries.py compiles, in the same versions, each checked against the digest that stands here."""
+"""The official release binaries of what binaries.py compiles, in the same versions, each checked
+against the digest that stands here.
+"""
 
 import hashlib
 import platform
@@ -15,14 +17,15 @@ from tests.controlplane.files import lock
 from tests.controlplane.progress import Progress, Step
 
 ARCHITECTURES = {("Linux", "x86_64"): "amd64", ("Linux", "aarch64"): "arm64"}
-# Connecting fails soon, so that a machine without the internet begins to compile. A slow server may take its time, a silent one may not.
+# Connecting fails soon, so that a machine without the internet begins to compile. A slow server may
+# take its time, a silent one may not.
 TIMEOUT = httpx.Timeout(15, connect=3)
 _CUT_OFF = (httpx.ReadError, httpx.RemoteProtocolError)
 _KUBERNETES = "https://dl.k8s.io/release/v1.36.3/bin/linux/{architecture}"
 
 
-# A program as its publisher offers it for Linux, bare or in a `.tar.gz`. What takes longest to compile comes first: when a download fails,
-# the rest is compiled.
+# A program as its publisher offers it for Linux, bare or in a `.tar.gz`. What takes longest to
+# compile comes first: when a download fails, the rest is compiled.
 RELEASES = {
     "kube-apiserver": f"{_KUBERNETES}/kube-apiserver",
     "kube-controller-manager": f"{_KUBERNETES}/kube-controller-manager",
@@ -49,7 +52,9 @@ DIGESTS = {
 
 
 def place(name: str) -> Path | None:
-    """Where the program lies once it is downloaded; None if there is no release of it for this machine."""
+    """Where the program lies once it is downloaded; None if there is no release of it for this
+    machine.
+    """
     architecture = ARCHITECTURES.get((platform.system(), platform.machine()))
     if architecture is None or name not in RELEASES:
         return None
@@ -96,14 +101,17 @@ def _download(name: str, finished: Path, progress: Progress) -> None:
                 _unpack(received, name)
             received.chmod(0o755)
             received.replace(finished)
-    except (httpx.HTTPError, ImportError, ValueError) as error:  # httpx knows no such proxy, or lacks a package for it
+    # Httpx knows no such proxy, or lacks a package for it.
+    except (httpx.HTTPError, ImportError, ValueError) as error:
         raise DownloadFailed(f"{url} cannot be downloaded: {str(error) or type(error).__name__}") from error
     finally:
         received.unlink(missing_ok=True)
 
 
 def _receive(url: str, file: Path, step: Step) -> str:
-    """Writes what lies there into the file and returns its SHA-256. A proxy in the environment is used."""
+    """Writes what lies there into the file and returns its SHA-256. A proxy in the environment is
+    used.
+    """
     digest = hashlib.sha256()
     # Unchanged on the way: digests are those of the published bytes.
     headers = {"Accept-Encoding": "identity"}

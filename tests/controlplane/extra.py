@@ -1,4 +1,6 @@
-"""Another process of ours beside the registered ones: a webhook whose view of the cluster a test can spoil, or the page."""
+"""Another process of ours beside the registered ones: a webhook whose view of the cluster a test
+can spoil, or the page.
+"""
 
 from pathlib import Path
 from typing import Any, Self

@@ -30,7 +30,9 @@ def write_json(file: Path, value: Any) -> None:
 
 @contextmanager
 def lock(path: Path, on_wait: Callable[[], None]) -> Iterator[None]:
-    """Holds an exclusive lock on a file (made if missing) or an existing folder; calls `on_wait` once if another process holds it."""
+    """Holds an exclusive lock on a file (made if missing) or an existing folder; calls `on_wait`
+    once if another process holds it.
+    """
     if not path.is_dir():
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch()

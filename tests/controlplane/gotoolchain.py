@@ -21,7 +21,8 @@ USUAL_PLACES = ("/usr/local/go/bin/go", "/usr/lib/go/bin/go", "/opt/homebrew/bin
 def _version_of(go: str) -> tuple[int, ...]:
     """(1, 26) of go1.26.8; nothing where there is none."""
     try:
-        # Asked from / so that no go.mod nearby has a say, and with the local toolchain, not one that it would download.
+        # Asked from / so that no go.mod nearby has a say, and with the local toolchain, not one
+        # that it would download.
         answer = subprocess.run(
             [go, "env", "GOVERSION"], cwd="/", env={**os.environ, "GOTOOLCHAIN": "local"}, capture_output=True, text=True, check=True
         )

@@ -6,7 +6,8 @@ from typing import Any
 
 
 def read(file: Path) -> list[dict[str, Any]]:
-    """All whole lines; one that is being written at this moment has no newline yet and is left for the next time.
+    """All whole lines; one that is being written at this moment has no newline yet and is left for
+    the next time.
 
     Raises:
         ValueError: a line is not JSON, which is an error of whoever wrote it

@@ -22,13 +22,17 @@ from tests.controlplane.progress import Progress
 CLUSTER_NAME = "kind"
 CONFIG = ROOT / "kind-config.yaml"
 IMAGE_VARIABLE = "KIND_NODE_IMAGE"
-WORKERS_VARIABLE = "KIND_WORKERS"  # how many nodes there are beside the control plane; none: it runs the pods itself
+# How many nodes there are beside the control plane; none: it runs the pods itself.
+WORKERS_VARIABLE = "KIND_WORKERS"
 READY_WITHIN = 120.0
 PORTS: Mapping[Process, str] = {"webhook": "https:{}:8443", "operator": "http:{}:8080"}
 
 
 class KindBackend:
-    """LocalBackend has the same methods. Each raises HarnessError with the last lines of the log that explains it."""
+    """LocalBackend has the same methods.
+
+    Each raises HarnessError with the last lines of the log that explains it.
+    """
 
     def __init__(self, layout: Layout, known: state.State, tools: Mapping[str, Path]) -> None:
         self._layout = layout
@@ -58,7 +62,9 @@ class KindBackend:
 
     @property
     def base_values(self) -> dict[str, Any]:
-        """Without an image: which one runs is decided when it is built, and holds until the next `up`."""
+        """Without an image: which one runs is decided when it is built, and holds until the next
+        `up`.
+        """
         return {"clusterName": CLUSTER_NAME, **chart.ROOMY}
 
     @property
@@ -120,7 +126,8 @@ class KindBackend:
     def _create(self) -> None:
         image = os.environ.get(IMAGE_VARIABLE)
         chosen = ["--image", image] if image else []
-        # A node image that is to be pulled takes its time; kind's own default names the image that fits its version.
+        # A node image that is to be pulled takes its time; kind's own default names the image that
+        # fits its version.
         try:
             self._kind(
                 "create", "cluster", "--name", self._name, "--config", self._config(), "--kubeconfig", self._layout.kubeconfig, *chosen
@@ -131,7 +138,9 @@ class KindBackend:
             ) from None
 
     def _config(self) -> Path:
-        """kind-config.yaml, with a folder of this cluster's own where tests change what the API server goes by."""
+        """kind-config.yaml, with a folder of this cluster's own where tests change what the API
+        server goes by.
+        """
         authorization.prepare(self._layout.authorization)
         file = self._layout.state / "kind-config.yaml"
         shared, own = authorization.PLAIN.parent.relative_to(ROOT), self._layout.authorization
@@ -202,7 +211,8 @@ class KindBackend:
         before = {process: self._generation(admin, process) for process in chart.PROCESSES}
         chart.install(self._layout, self._tools["helm"], chart.merged(values, same_image))
         for process in chart.PROCESSES:
-            # Helm's change of the Deployment has begun a rollout already; a second one would only cost its time.
+            # Helm's change of the Deployment has begun a rollout already; a second one would only
+            # cost its time.
             if self._generation(admin, process) == before[process]:
                 self._annotate_template(admin, process)
         self._wait_rolled_out(admin)

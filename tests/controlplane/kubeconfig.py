@@ -55,7 +55,9 @@ def save(file: Path, credentials: Credentials) -> None:
 
 
 def load(file: Path) -> Credentials:
-    """What the current context of a kubeconfig says, ours or kind's (data embedded, no exec plugins)."""
+    """What the current context of a kubeconfig says, ours or kind's (data embedded, no exec
+    plugins).
+    """
     config = yaml.safe_load(file.read_text())
 
     def named(kind: str, name: str) -> Any:

@@ -1,4 +1,6 @@
-"""The cluster as plain processes: the control plane, and Countersign's two processes with the credentials of their ServiceAccounts."""
+"""The cluster as plain processes: the control plane, and Countersign's two processes with the
+credentials of their ServiceAccounts.
+"""
 
 import json
 import os
@@ -32,7 +34,10 @@ UNREAD: Mapping[Process, frozenset[str]] = {
 
 
 class LocalBackend:
-    """KindBackend has the same methods. Each raises HarnessError with the last lines of the log that explains it."""
+    """KindBackend has the same methods.
+
+    Each raises HarnessError with the last lines of the log that explains it.
+    """
 
     def __init__(self, layout: Layout, known: state.State, tools: Mapping[str, Path]) -> None:
         self._layout = layout
@@ -104,7 +109,9 @@ class LocalBackend:
             self._revive_operator()
 
     def _revive_operator(self) -> None:
-        """As a kubelet would: it ends where it could not renew its Lease for ten seconds, as all that elect a leader do."""
+        """As a kubelet would: it ends where it could not renew its Lease for ten seconds, as all
+        that elect a leader do.
+        """
         record = self._layout.run / "operator"
         with Api(kubeconfig.load(self._layout.kubeconfig)) as admin:
 
@@ -158,7 +165,10 @@ class LocalBackend:
         return self._layout.tokens / process
 
     def environment(self, process: Process, port: int) -> dict[str, str]:
-        """What the chart's pods get, but for the places of things. The chart names the variable for the value: requestTTL, REQUEST_TTL."""
+        """What the chart's pods get, but for the places of things.
+
+        The chart names the variable for the value: requestTTL, REQUEST_TTL.
+        """
         values = chart.values(self._layout)
         env = {name: os.environ[name] for name in ("PATH", "HOME", "LANG", "TMPDIR") if name in os.environ}
         for name, value in values.items():
@@ -176,7 +186,8 @@ class LocalBackend:
             "COUNTERSIGN_DRAIN": "0s",
             "COUNTERSIGN_WEBHOOK_URL": self.webhook_url,
             "COUNTERSIGN_CERTIFICATE_EVERY": "1s",
-            # They trust the cluster's own authority alone; aiohttp reads this file when it is loaded, and the system's is long.
+            # They trust the cluster's own authority alone; aiohttp reads this file when it is
+            # loaded, and the system's is long.
             "SSL_CERT_FILE": str(self.plane.ca_file),
         }
         if process == "webhook" and (client := values.get("apiServerClient", {})).get("ca"):

@@ -1,4 +1,7 @@
-"""etcd, kube-apiserver and kube-controller-manager as plain processes on loopback. No kubelet: pods stay Pending."""
+"""etcd, kube-apiserver and kube-controller-manager as plain processes on loopback.
+
+No kubelet: pods stay Pending.
+"""
 
 import json
 import os
@@ -101,14 +104,16 @@ class LocalPlane:
             explain=lambda: "    `make down`, then `make up` again",
         )
         binary, flags = self.binaries[component], self._flags(component)
-        # Nothing of the caller's environment has a say in how a cluster behaves, HTTPS_PROXY least of all.
+        # Nothing of the caller's environment has a say in how a cluster behaves, HTTPS_PROXY least
+        # of all.
         env = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
         # Collecting garbage takes a third of the API server's time otherwise.
         env |= {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": "1GiB"}
         processes.start(self.record(component), [binary, *flags], env=env, output=self.log(component), cwd=self.layout.state)
 
     def stop(self, component: str) -> None:
-        # Nothing is lost by impatience: the API server, asked politely, waits for its clients' watches to end.
+        # Nothing is lost by impatience: the API server, asked politely, waits for its clients'
+        # watches to end.
         processes.stop(self.record(component), grace=STOP_GRACE)
 
     def wait_ready(self) -> None:
@@ -167,7 +172,8 @@ class LocalPlane:
             "endpoint-reconciler-type": "none",
             "audit-log-path": self.layout.audit_log,
             "audit-policy-file": HERE / "audit-policy.yaml",
-            # Blocking: an entry is in the file before the answer is given, so a test never reads a log that lags.
+            # Blocking: an entry is in the file before the answer is given, so a test never reads a
+            # log that lags.
             "audit-log-mode": "blocking",
             # Further flags of a test, as {"emulated-version": "1.33"}; taken up at the next start.
             **(json.loads(self.flags_file.read_text()) if self.flags_file.exists() else {}),

@@ -1,7 +1,7 @@
 """The logs of kind nodes, brought to the same files that the local cluster writes.
 
-Fetched when somebody asks, by one `docker exec` a node. What has been fetched once stays, so that the log of a pod that has been
-replaced since is not lost as long as it was collected before.
+Fetched when somebody asks, by one `docker exec` a node. What has been fetched once stays, so that
+the log of a pod that has been replaced since is not lost as long as it was collected before.
 """
 
 import io
@@ -14,7 +14,8 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
 
 AUDIT = "kubernetes/audit.log"
-# Pods of kube-system and of ours, by the beginning of their folder's name in the node's /var/log/pods.
+# Pods of kube-system and of ours, by the beginning of their folder's name in the node's
+# /var/log/pods.
 SOURCES = {
     "kube-apiserver": "kube-system_kube-apiserver-",
     "kube-controller-manager": "kube-system_kube-controller-manager-",
@@ -25,7 +26,9 @@ SOURCES = {
 
 
 def lines(text: str, stream: str) -> list[str]:
-    """One stream's lines of a container log as the CRI writes it: `TIME stdout|stderr F|P text`, P for a part of a long line."""
+    """One stream's lines of a container log as the CRI writes it: `TIME stdout|stderr F|P text`, P
+    for a part of a long line.
+    """
     found: list[str] = []
     part = ""
     for entry in text.splitlines():
@@ -60,7 +63,9 @@ def collect(layout: Layout, nodes: Iterable[str]) -> None:
 
 
 def _age(file: Path) -> tuple[str, str]:
-    """By its first line's time, then by name: pods replaced come before those that replaced them."""
+    """By its first line's time, then by name: pods replaced come before those that replaced
+    them.
+    """
     with file.open(errors="replace") as stream:
         return stream.readline().split(" ", 1)[0], str(file)
 
@@ -73,7 +78,8 @@ def _write(target: Path, files: Iterable[Path], *streams: str) -> None:
 
 def _fetch(node: str, folder: Path) -> None:
     wanted = " ".join(f"pods/{beginning}*" for beginning in SOURCES.values())
-    # The logs are being written while they are read; GNU tar calls that an error (1), which it is not here.
+    # The logs are being written while they are read; GNU tar calls that an error (1), which it is
+    # not here.
     script = f"cd /var/log && tar --create --dereference --ignore-failed-read {wanted} {AUDIT} 2>/dev/null; [ $? -le 2 ]"
     answer = subprocess.run(["docker", "exec", node, "sh", "-c", script], capture_output=True, stdin=subprocess.DEVNULL, check=False)
     if answer.returncode != 0 or not answer.stdout:

@@ -47,7 +47,9 @@ def approval(request: str, reviewer: str, signature: str, *, reject: str = "", n
 
 
 def deletion_review(namespace: Json, username: str = "system:serviceaccount:agents:kiro") -> Json:
-    """The AdmissionReview that the API server would send for the deletion of a namespace, by whoever is claimed to have asked."""
+    """The AdmissionReview that the API server would send for the deletion of a namespace, by
+    whoever is claimed to have asked.
+    """
     request = {
         "uid": secrets.token_hex(8),
         "resource": {"group": "", "version": "v1", "resource": "namespaces"},
@@ -75,7 +77,10 @@ def claim(name: str = "data", **metadata: Any) -> Json:
 
 
 def volume(name: str, *, policy: str = "Retain", remote: bool = False, **spec: Any) -> Json:
-    """One with no disk behind it. `remote`: it is no folder of a node, which agents may not write."""
+    """One with no disk behind it.
+
+    `remote`: it is no folder of a node, which agents may not write.
+    """
     disk = {"csi": {"driver": "disk.example.com", "volumeHandle": name}} if remote else {"hostPath": {"path": "/nonexistent"}}
     spec |= {"capacity": {"storage": "1Mi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": "none", **disk}
     return manifest("PersistentVolume", name, {**spec, "persistentVolumeReclaimPolicy": policy})
@@ -112,7 +117,9 @@ def deployment(name: str, account: str = "", *, replicas: int = 1, kind: str = "
 
 
 def mutating_policy(group: str, resource: str, name: str, patch: str) -> Json:
-    """The spec of a MutatingAdmissionPolicy that makes one JSON patch (CEL) of everybody's writes to one object."""
+    """The spec of a MutatingAdmissionPolicy that makes one JSON patch (CEL) of everybody's writes
+    to one object.
+    """
     rule = {"apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"], "resources": [resource]}
     return {
         "failurePolicy": "Fail",

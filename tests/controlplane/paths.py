@@ -10,7 +10,9 @@ HERE = Path(__file__).resolve().parent
 
 
 class Layout:
-    """The state folder of one cluster (`.cluster`, or what COUNTERSIGN_STATE names); `make down` removes it whole."""
+    """The state folder of one cluster (`.cluster`, or what COUNTERSIGN_STATE names); `make down`
+    removes it whole.
+    """
 
     def __init__(self, state: Path) -> None:
         self.state = state
@@ -22,7 +24,8 @@ class Layout:
         self.pki = state / "pki"
         self.tokens = state / "tokens"
         self.run = state / "run"  # one file per process of ours: its pid and when it started
-        self.authorization = state / "authorization"  # what the API server is told about whom to ask; it reads it again when it changes
+        # What the API server is told about whom to ask; it reads it again when it changes.
+        self.authorization = state / "authorization"
         self.values_file = state / "values.json"  # the helm values in force
         self.logs = state / "logs"
         self.decisions_log = self.logs / "decisions.jsonl"

@@ -49,7 +49,9 @@ SPONSORS = ("alice",)
 
 
 def reviewer(name: str, usernames: Sequence[str], keys: Mapping[str, Key], teams: Sequence[str] = ()) -> dict[str, Any]:
-    """A Reviewer; `keys` maps a key's name to the file of the private key, beside which the `.pub` lies."""
+    """A Reviewer; `keys` maps a key's name to the file of the private key, beside which the `.pub`
+    lies.
+    """
     listed = [{"name": key, "publicKey": public_key(file)} for key, file in keys.items()]
     return manifest("Reviewer", name, {"usernames": list(usernames), "keys": listed} | ({"teams": list(teams)} if teams else {}))
 
@@ -108,12 +110,16 @@ def sign(key: Path, text: str, namespace: str, folder: Path) -> str:
 
 
 def create_if_absent(api: Api, collection: str, manifest: dict[str, Any]) -> None:
-    """Creates an object unless there is one of that name. What a person has changed since is left alone.
+    """Creates an object unless there is one of that name.
 
-    Waits while admission is unable to answer (a webhook that has just started); a refusal is an error at once.
+    What a person has changed since is left alone.
+
+    Waits while admission is unable to answer (a webhook that has just started); a refusal is an
+    error at once.
     """
     deadline = time.monotonic() + ADMISSION_PATIENCE
-    # Admission is asked before the API server sees that the name is taken: what is there must not wait for signatures.
+    # Admission is asked before the API server sees that the name is taken: what is there must not
+    # wait for signatures.
     if api.exists(f"{collection}/{manifest['metadata']['name']}"):
         return
     while True:
@@ -145,7 +151,9 @@ def token(api: Api, namespace: str, name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class People:
-    """Makes accounts in one cluster: admin's API, the server as clients see it, the CA that signs humans' certificates."""
+    """Makes accounts in one cluster: admin's API, the server as clients see it, the CA that signs
+    humans' certificates.
+    """
 
     layout: Layout
     api: Api
@@ -163,13 +171,16 @@ class People:
     def account(self, name: str, namespace: str, role: str | None) -> None:
         """A ServiceAccount with a kubeconfig of a fresh token."""
         create_if_absent(self.api, path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name))
-        # Everywhere, as a careless team would: the suites' agents install with Helm, and reach for what lies in Secrets.
+        # Everywhere, as a careless team would: the suites' agents install with Helm, and reach for
+        # what lies in Secrets.
         for each in (role, AGENT_SECRETS_ROLE) if role == AGENT_ROLE else filter(None, [role]):
             bind(self.api, each, service_account(namespace, name), f"harness:{namespace}:{name}:{each}")
         kubeconfig.save(self.layout.user(name), Credentials(self.server, name, token=token(self.api, namespace, name)))
 
     def accounts_of_the_story(self) -> None:
-        """Credentials and RBAC of everybody in the tables above; needs the chart's roles only by name."""
+        """Credentials and RBAC of everybody in the tables above; needs the chart's roles only by
+        name.
+        """
         create_namespace(self.api, AGENTS)
         for human in HUMANS:
             new_key(self.layout.ssh / human.name)
@@ -183,7 +194,9 @@ class People:
             self.account(agent, AGENTS, role)
 
     def register(self) -> None:
-        """The Reviewers and AgentIdentities; needs our CRDs, and registration to be open the first time."""
+        """The Reviewers and AgentIdentities; needs our CRDs, and registration to be open the first
+        time.
+        """
         for human in HUMANS:
             keys = {"main": self.layout.ssh / human.name}
             create_if_absent(self.api, path("reviewers"), reviewer(human.name, [human.username], keys, human.teams))

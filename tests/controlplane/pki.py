@@ -17,7 +17,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from tests.controlplane.files import write
 
 LIFETIME = dt.timedelta(days=365)
-# A cluster that was suspended or whose clock was corrected must not reject what was made a moment ago.
+# A cluster that was suspended or whose clock was corrected must not reject what was made a moment
+# ago.
 SKEW = dt.timedelta(minutes=5)
 
 
@@ -71,7 +72,8 @@ class Authority:
 def _new_authority() -> Pair:
     """A self-signed CA."""
     key, name = ec.generate_private_key(ec.SECP256R1()), _name("countersign-test-cluster")
-    signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)  # certificates, and lists of revoked ones
+    # certificates, and lists of revoked ones.
+    signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
     identifier = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
     return _signed(name, key, name, key, x509.BasicConstraints(ca=True, path_length=None), signs, identifier)
 

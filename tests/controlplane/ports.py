@@ -4,7 +4,8 @@ import random
 import socket
 from itertools import islice
 
-# Below the range from which the system takes ports for outgoing connections: a port chosen there could be gone a second later.
+# Below the range from which the system takes ports for outgoing connections: a port chosen there
+# could be gone a second later.
 PORTS = range(20000, 32000)
 
 

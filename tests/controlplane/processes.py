@@ -1,4 +1,6 @@
-"""Background processes: recorded with pid and start time, stopped by pid, never one that merely got the number later."""
+"""Background processes: recorded with pid and start time, stopped by pid, never one that merely got
+the number later.
+"""
 
 import os
 import signal
@@ -53,13 +55,15 @@ def start(
     errors: Path | None = None,
     cwd: Path | None = None,
 ) -> None:
-    """Starts a process that outlives us, appending stdout to `output` and stderr to `errors` (the same file if None).
+    """Starts a process that outlives us, appending stdout to `output` and stderr to `errors` (the
+    same file if None).
 
     Raises:
         StartFailed: it did not even record itself.
     """
     record.unlink(missing_ok=True)
-    # The shell forks and ends at once, so that the process is nobody's child here: none of our exits can wait for it or warn of it.
+    # The shell forks and ends at once, so that the process is nobody's child here: none of our
+    # exits can wait for it or warn of it.
     detach = '/bin/sh "$0" "$@" &'
     with output.open("ab") as out, (errors or output).open("ab") as err:
         subprocess.run(
@@ -80,7 +84,10 @@ def start(
 
 
 def stop(record: Path, *, grace: float = 10) -> None:
-    """Asks the recorded process to end, after `grace` seconds makes it, and forgets it. Nothing happens if it is not running."""
+    """Asks the recorded process to end, after `grace` seconds makes it, and forgets it.
+
+    Nothing happens if it is not running.
+    """
     for number, patience in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
         identity = read(record)
         if identity is None or not is_alive(record):

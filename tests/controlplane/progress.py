@@ -1,4 +1,6 @@
-"""One line per step, with its seconds: live on a terminal, every 15 seconds where the output is a file."""
+"""One line per step, with its seconds: live on a terminal, every 15 seconds where the output is a
+file.
+"""
 
 import shutil
 import sys

@@ -1,4 +1,6 @@
-"""A running cluster with Countersign: its users, its processes, its logs, and what can be spoilt in it."""
+"""A running cluster with Countersign: its users, its processes, its logs, and what can be spoilt in
+it.
+"""
 
 import contextlib
 import os
@@ -29,8 +31,9 @@ from tests.support.authenticator import SoftwareAuthenticator
 class Running:
     """One running cluster with Countersign in force.
 
-    Users are named by their kubeconfig: `admin`, the humans `alice` (cluster-admin, the sponsor), `bob`, `carol` (reviewers),
-    the agents `kiro` (the chart's agent role) and `rogue` (cluster-admin), and those that `new_human` and its like return.
+    Users are named by their kubeconfig: `admin`, the humans `alice` (cluster-admin, the sponsor),
+    `bob`, `carol` (reviewers), the agents `kiro` (the chart's agent role) and `rogue`
+    (cluster-admin), and those that `new_human` and its like return.
     """
 
     def __init__(self, layout: Layout, kind: state.Kind, backend: LocalBackend | KindBackend) -> None:
@@ -41,7 +44,10 @@ class Running:
 
     @classmethod
     def up(cls, kind: str | None = None, *, progress: Progress | None = None, layout: Layout | None = None) -> Self:
-        """Starts the cluster, or joins the one that is up. `kind` is CLUSTER's value if None, `local` without one."""
+        """Starts the cluster, or joins the one that is up.
+
+        `kind` is CLUSTER's value if None, `local` without one.
+        """
         layout = layout or Layout.from_environment()
         wanted = state.kind_of(kind or os.environ.get("CLUSTER") or "local")
         return cls(layout, wanted, up.up(layout, wanted, progress or Progress(sys.stderr)))
@@ -93,7 +99,8 @@ class Running:
             raise HarnessError(f"there is no user {user!r} ({file}): make one with new_human, new_agent or new_service_account")
         command: list[str | Path] = [self.paths.bin / "kubectl", "--kubeconfig", file, *arguments]
         given: dict[str, Any] = {"stdin": subprocess.DEVNULL} if stdin is None else {"input": stdin}
-        # Its discovery cache belongs to this cluster: another of the same port must not be mistaken for it.
+        # Its discovery cache belongs to this cluster: another of the same port must not be mistaken
+        # for it.
         env = {"PATH": os.environ["PATH"], "HOME": str(self.paths.state), "KUBECACHEDIR": str(self.paths.state / "kubecache")}
         return subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, env=env, **given)
 
@@ -140,7 +147,9 @@ class Running:
         self._backend.start_api_server()
 
     def reconfigure(self, **values: Any) -> None:
-        """`helm upgrade` with these values merged over the present ones, both processes anew, in force again."""
+        """`helm upgrade` with these values merged over the present ones, both processes anew, in
+        force again.
+        """
         self._upgrade(chart.merged(chart.values(self.paths), values))
 
     def reset_values(self) -> None:
@@ -152,7 +161,9 @@ class Running:
         self.wait_in_force()
 
     def wait_in_force(self, timeout: float = chart.IN_FORCE_WITHIN) -> None:
-        """Until the webhook is registered and refuses kiro's and rogue's dry-run deletion of the namespace `agents`."""
+        """Until the webhook is registered and refuses kiro's and rogue's dry-run deletion of the
+        namespace `agents`.
+        """
         for agent in people.AGENT_ROLES:
             chart.wait_in_force(self.api, self.api_as(agent), timeout=timeout)
 
@@ -164,7 +175,8 @@ class Running:
         return Authorization(self.api, self.paths.authorization)
 
     def add_authorizer(self, **values: Any) -> None:
-        """From now on the API server asks Countersign's authorizer before RBAC; `values` are set besides.
+        """From now on the API server asks Countersign's authorizer before RBAC; `values` are set
+        besides.
 
         Agents made later are held by it once `authorization.deliver(naming=…)` has returned.
         """
@@ -238,28 +250,40 @@ class Running:
         return People(self.paths, self.api, self._backend.server, self._backend.authority)
 
     def new_human(self, username: str, groups: Sequence[str] = (), role: str | None = None) -> str:
-        """A client certificate, bound to a ClusterRole if one is named. Returns the user's name: what stands before the `@`."""
+        """A client certificate, bound to a ClusterRole if one is named.
+
+        Returns the user's name: what stands before the `@`.
+        """
         name = username.partition("@")[0]
         self._people.human(name, username, groups, role)
         return name
 
     def new_service_account(self, name: str, role: str | None = None, *, namespace: str) -> str:
-        """A ServiceAccount that is no agent, with a token of 24 hours. The namespace is made if it is missing."""
+        """A ServiceAccount that is no agent, with a token of 24 hours.
+
+        The namespace is made if it is missing.
+        """
         people.create_namespace(self.api, namespace)
         self._people.account(name, namespace, role)
         self._forget(name)
         return name
 
     def new_agent(self, name: str, role: str | None = people.AGENT_ROLE, *, sponsors: Sequence[str] = people.SPONSORS) -> str:
-        """A ServiceAccount with a token, and its AgentIdentity. Waits until its deletions are held."""
-        # First, as docs/limits.md says; else the guards are also written for an account that is strong and no agent.
+        """A ServiceAccount with a token, and its AgentIdentity.
+
+        Waits until its deletions are held.
+        """
+        # First, as docs/limits.md says; else the guards are also written for an account that is
+        # strong and no agent.
         people.create_if_absent(self.api, path("agentidentities"), people.identity(name, sponsors=sponsors))
         self.new_service_account(name, role, namespace=people.AGENTS)
         chart.wait_held(self.api_as(name), role)
         return name
 
     def own_account(self, process: chart.Process) -> str:
-        """The user whose token is that of one of our processes: what somebody holds who has broken into its pod."""
+        """The user whose token is that of one of our processes: what somebody holds who has broken
+        into its pod.
+        """
         return self.new_service_account(f"countersign-{process}", namespace=chart.NAMESPACE)
 
     def _forget(self, user: str) -> None:
@@ -268,7 +292,9 @@ class Running:
             self._apis.pop(user).close()
 
     def new_key(self, name: str, type: str = "ed25519", bits: int | None = None) -> Path:  # noqa: A002 -- ssh-keygen's word for it
-        """A key pair by ssh-keygen in `.cluster/ssh/`, without a passphrase; the `.pub` lies beside it."""
+        """A key pair by ssh-keygen in `.cluster/ssh/`, without a passphrase; the `.pub` lies beside
+        it.
+        """
         return people.new_key(self.paths.ssh / name, type, bits)
 
     def reviewer(self, name: str, usernames: Sequence[str], keys: Mapping[str, Key], teams: Sequence[str] = ()) -> dict[str, Any]:
@@ -301,13 +327,19 @@ class Running:
         return ApiProxy(backend.plane.url, backend.server.authority, pair)
 
     def extra_webhook(self, **env: str) -> ExtraProcess:
-        """A second webhook process, ready; a context manager. It is not registered: ask it with `review`."""
+        """A second webhook process, ready; a context manager.
+
+        It is not registered: ask it with `review`.
+        """
         backend = self._local("a second webhook process")
         [port] = ports.choose(1)
         return self._extra("webhook", f"https://127.0.0.1:{port}", backend.environment("webhook", port) | env)
 
     def page(self, host: str) -> ExtraProcess:
-        """The page on which reviewers sign, ready; a context manager. Its `local` shows what `kubectl port-forward` does."""
+        """The page on which reviewers sign, ready; a context manager.
+
+        Its `local` shows what `kubectl port-forward` does.
+        """
         backend = self._local("the page")
         write(self.paths.tokens / "page", people.token(self.api, chart.NAMESPACE, "countersign-page"))
         [port, local] = ports.choose(2)

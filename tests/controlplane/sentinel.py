@@ -1,7 +1,8 @@
 """Knows when the API server goes by what was just written to admissionregistration.k8s.io.
 
-It takes policies and bindings up in ticks of about a second (apiserver's policy source) and webhooks a moment after their event. Each is read
-through one watch in order: so once a sentinel that was written *afterwards* is in force, everything written before it is.
+It takes policies and bindings up in ticks of about a second (apiserver's policy source) and
+webhooks a moment after their event. Each is read through one watch in order: so once a sentinel
+that was written *afterwards* is in force, everything written before it is.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,6 @@
-"""A digest of the code that runs in the cluster: what has changed is rolled out by the next `up`."""
+"""A digest of the code that runs in the cluster: what has changed is rolled out by the next
+`up`.
+"""
 
 import hashlib
 from collections.abc import Iterable

@@ -15,7 +15,10 @@ PORTS = ("etcd", "etcd-peer", "kube-apiserver", "kube-controller-manager", "webh
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """`ready` turns true at the end of `up`. `created` says that the kind cluster was made whole. `ports` are the local one's."""
+    """`ready` turns true at the end of `up`.
+
+    `created` says that the kind cluster was made whole. `ports` are the local one's.
+    """
 
     kind: Kind
     ready: bool = False

@@ -18,7 +18,10 @@ from tests.controlplane.progress import Progress
 
 @contextmanager
 def alone(layout: Layout, progress: Progress) -> Iterator[None]:
-    """One `up` or `down` of a state folder at a time. The lock lies in the cache, since `down` removes the folder."""
+    """One `up` or `down` of a state folder at a time.
+
+    The lock lies in the cache, since `down` removes the folder.
+    """
     place = cache.folder() / "locks" / layout.kind_name
     with files.lock(place, lambda: progress.say("  waiting for another `up` or `down` of this checkout")):
         yield
@@ -34,7 +37,9 @@ def prepare(layout: Layout, kind: state.Kind, progress: Progress) -> LocalBacken
 
 
 def up(layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool = False) -> LocalBackend | KindBackend:
-    """Makes the cluster be there and Countersign be in force; goes on where an interrupted one stopped. `bare` leaves Countersign out."""
+    """Makes the cluster be there and Countersign be in force; goes on where an interrupted one
+    stopped. `bare` leaves Countersign out.
+    """
     begun = time.monotonic()
     with alone(layout, progress):
         backend = prepare(layout, kind, progress)

@@ -18,7 +18,8 @@ def until(
     """Polls until `condition` holds.
 
     Raises:
-        StartFailed: after `timeout` seconds, or as soon as `give_up` holds; `explain` adds what is known.
+        StartFailed: after `timeout` seconds, or as soon as `give_up` holds; `explain` adds what is
+        known.
     """
     deadline = time.monotonic() + timeout
     while not condition():
@@ -42,7 +43,9 @@ def until_nothing(obstacle: Callable[[], str], what: str, *, timeout: float = 30
 
 
 def refused(ask, what: str) -> None:
-    """Until a dry run says no: the operator compiles a new environment or identity, and the API server takes that up."""
+    """Until a dry run says no: the operator compiles a new environment or identity, and the API
+    server takes that up.
+    """
     until_nothing(lambda: f"let through: {answer}" if (answer := ask()).ok and not answer.would_wait else "", f"{what} was to be refused")
 
 

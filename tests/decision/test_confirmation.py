@@ -1,4 +1,7 @@
-"""A person lets their own change through by a touch. Everybody else needs other people's signatures, as before."""
+"""A person lets their own change through by a touch.
+
+Everybody else needs other people's signatures, as before.
+"""
 
 from dataclasses import replace
 

@@ -73,7 +73,9 @@ def test_which_environments_a_deletion_touches(change, expected):
 
 
 def test_what_takes_data_along_is_held_whatever_its_kind():
-    """In the cluster by the environments of the namespaces that it owns, and by those that list its kind."""
+    """In the cluster by the environments of the namespaces that it owns, and by those that list its
+    kind.
+    """
     inside = deletion("rollouts.argoproj.io", within="payments")
     assert names(matching(inside, WORLD, AN_AGENT, losses=Losses())) == {"default", "team"}
     owned = replace(namespace("payments", {"team": "payments"}), owners=frozenset({"uid"}))
@@ -143,7 +145,7 @@ def test_an_unknown_operator_is_no_answer():
         Selector(match_expressions=(Requirement("a", "Gt", ("1",)),)).matches({"a": "2"})
 
 
-# ── from whom ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── from whom ─────────────────────────────────────────────────────────────────────────────────────
 
 AN_AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 A_HUMAN = Human("bob@example.com", "bob")

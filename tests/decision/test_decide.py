@@ -65,7 +65,7 @@ def withheld(found):
     return found
 
 
-# ── 1 and 2 ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── 1 and 2 ───────────────────────────────────────────────────────────────────────────────────────
 
 SETTING = Setting(Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin"), Change(new="sha256:n"), Operation.CREATE)
 
@@ -96,7 +96,7 @@ def test_what_holds_a_deletion_and_a_relabelling():
     assert holding(relabelling, AGENT, user(KIRO), world).environments == (prod,)
 
 
-# ── 3: own work ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── 3: own work ───────────────────────────────────────────────────────────────────────────────────
 
 MINE = replace(NAMESPACE, annotations={"kube-countersign.dev/created-by": KIRO})
 FRESH = environment(own_work=HOUR)
@@ -127,7 +127,7 @@ def test_own_work_passes_only_while_all_of_it_holds(fields, passes):
         assert permitted(found) in (Reason.OWN_WORK, Reason.AUDIT)
 
 
-# ── 4: signed for ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── 4: signed for ─────────────────────────────────────────────────────────────────────────────────
 
 
 OTHERS = [
@@ -178,7 +178,7 @@ def test_a_load_balancer_that_nobody_counted_before_an_upgrade_ends_no_request()
     assert permitted(decide(found)) is Reason.APPROVED
 
 
-# ── 4: covered ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── 4: covered ────────────────────────────────────────────────────────────────────────────────────
 
 
 def test_an_approved_namespace_covers_what_is_inside():
@@ -218,7 +218,7 @@ def test_an_approved_claim_does_not_cover_its_namespace():
     assert facts(NAMESPACE).namespace_act is None
 
 
-# ── 5: audit ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── 5: audit ──────────────────────────────────────────────────────────────────────────────────────
 
 AUDIT = environment("audit", mode=Mode.AUDIT, required=5)
 
@@ -235,7 +235,7 @@ def test_audit_neither_helps_nor_hinders_others():
     assert permitted(decide(facts(NAMESPACE, REQUEST, approval(REQUEST), hold=Hold((AUDIT, DEFAULT), ())))) is Reason.APPROVED
 
 
-# ── 6: refused ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── 6: refused ────────────────────────────────────────────────────────────────────────────────────
 
 REJECTED_AT = NOW + 10 * MINUTE
 NO = approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.REJECT)

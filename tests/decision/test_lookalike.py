@@ -1,4 +1,6 @@
-"""Names that people cannot tell apart: refused where nobody can see it, a warning where it can be seen but mistaken."""
+"""Names that people cannot tell apart: refused where nobody can see it, a warning where it can be
+seen but mistaken.
+"""
 
 import time
 

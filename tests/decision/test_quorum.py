@@ -1,4 +1,6 @@
-"""Which signatures count, and which may be created (docs/rules.md, Signatures, Quorum and its time)."""
+"""Which signatures count, and which may be created (docs/rules.md, Signatures, Quorum and its
+time).
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -20,7 +22,7 @@ from tests.support.objects import HOUR, KIRO, NOW, account, approval, change_req
 BOB = user("bob@example.com")
 
 
-# ── one signature ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── one signature ─────────────────────────────────────────────────────────────────────────────────
 
 
 def expiring(at):
@@ -123,7 +125,10 @@ def test_a_signature_does_not_count(request_, objects, why):
 
 
 def test_a_sponsor_with_two_reviewers_signs_by_neither():
-    """The identity names one of them. The other has further names, and shares a username in other letters."""
+    """The identity names one of them.
+
+    The other has further names, and shares a username in other letters.
+    """
     other = person("alice-2", usernames=("alice-2", "Alice@Example.com"))
     for sponsors in (("alice",), ("alice-2",)):
         found = state(ONE, approval(ONE, "alice-2"), person("alice"), other, identity(sponsors=sponsors)).tally
@@ -141,7 +146,7 @@ def test_one_person_with_two_reviewers_counts_once():
     assert created(first, *twins, request=TWO, brought=second, creator=user("Bob@Example.com")) is Fault.AGAIN
 
 
-# ── who asks now ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── who asks now ──────────────────────────────────────────────────────────────────────────────────
 
 SHARED = change_request(requester=Requester("session-1", '["team/Group:g"]', ("team",), ("alice",)))
 
@@ -160,12 +165,14 @@ SHARED = change_request(requester=Requester("session-1", '["team/Group:g"]', ("t
     ],
 )
 def test_who_asks_now_cannot_have_signed(who, counts):
-    """Agents that only globs and groups match share one act: another session may use what the first one asked for."""
+    """Agents that only globs and groups match share one act: another session may use what the first
+    one asked for.
+    """
     team = identity("team", Subject(SubjectKind.GROUP, "g"))
     assert (state(SHARED, approval(SHARED), team, who=who).phase is Phase.USABLE) is counts
 
 
-# ── who is eligible ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── who is eligible ───────────────────────────────────────────────────────────────────────────────
 
 
 def test_who_counts_for_one_environment_is_eligible():
@@ -188,7 +195,7 @@ def test_who_is_eligible():
     assert tally(gone, snapshot(gone, SRE, agent, identity(), *people), now=NOW).eligible == ("bob", "carol", "erin")
 
 
-# ── at creation ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── at creation ───────────────────────────────────────────────────────────────────────────────────
 
 
 def created(*objects, request=ONE, brought=None, creator=BOB, now=LATER):

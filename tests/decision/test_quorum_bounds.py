@@ -1,4 +1,6 @@
-"""However many approvals somebody has piled up behind the webhook's back, few signatures are verified, and nothing is let through for them."""
+"""However many approvals somebody has piled up behind the webhook's back, few signatures are
+verified, and nothing is let through for them.
+"""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -21,7 +21,7 @@ SECOND = timedelta(seconds=1)
 HUMAN = Requester("erin@example.com", "erin@example.com")
 
 
-# ── the quorum ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── the quorum ────────────────────────────────────────────────────────────────────────────────────
 
 
 def test_one_person_twice_is_one():
@@ -101,7 +101,7 @@ def test_a_machine_and_a_human_who_is_nobody_registered_need_one_more(requester,
     assert state(request, approval(request), approval(request, "carol"), *objects, who=who).phase is Phase.USABLE
 
 
-# ── time ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── time ──────────────────────────────────────────────────────────────────────────────────────────
 
 
 @pytest.mark.parametrize(
@@ -146,7 +146,7 @@ def test_a_request_ends_at_its_expiry():
     assert (ended.phase, ended.why) == (Phase.ENDED, "it expired at 2026-11-23T12:00:00Z")
 
 
-# ── rejection and losses ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── rejection and losses ──────────────────────────────────────────────────────────────────────────
 
 
 def test_one_rejection_ends_it_whatever_becomes_of_who_rejected():
@@ -176,7 +176,7 @@ def test_more_to_lose_than_was_signed_for_ends_it(now, signed, more):
     assert state(request, approval(request), losses=now).phase is (Phase.ENDED if more else Phase.USABLE)
 
 
-# ── always ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── always ────────────────────────────────────────────────────────────────────────────────────────
 
 NAMES = ("alice", "bob", "carol", "dave")
 
@@ -188,7 +188,9 @@ NAMES = ("alice", "bob", "carol", "dave")
     minutes=st.integers(0, 200),
 )
 def test_usable_means_enough_people_in_time(signers, required, gone, minutes):
-    """Against a count made in another way: of (who, when, whose key), who is no sponsor and still registered with that key."""
+    """Against a count made in another way: of (who, when, whose key), who is no sponsor and still
+    registered with that key.
+    """
     request = change_request(required=required)
     approvals = [
         approval(request, who, at=NOW + at * MINUTE, key=key_of(key), name=f"a{index}") for index, (who, at, key) in enumerate(signers)

@@ -55,7 +55,9 @@ def test_no_refusal_is_an_allow_and_all_have_an_outcome(who):
 
 @pytest.mark.parametrize("who", [AGENT, MACHINE])
 def test_an_agent_reads_no_command_that_signs_or_changes(who):
-    """But the one that gives its reason to those who sign, and the one that sends nothing before they have signed."""
+    """But the one that gives its reason to those who sign, and the one that sends nothing before
+    they have signed.
+    """
     for answer in every(who):
         assert "ssh-keygen" not in answer.message
         verbs = set(re.findall(r"kubectl (\S+ \S+ \S+ \S+)", answer.message))
@@ -159,7 +161,9 @@ def test_a_human_reads_the_way_out_where_too_few_can_sign():
 
 @pytest.mark.parametrize("who", [AGENT, HUMAN, MACHINE])
 def test_no_tool_takes_a_refusal_for_something_else(who):
-    """Tools that agents use go by words of the error, wherever they stand: "not found" was a deletion that had nothing to delete."""
+    """Tools that agents use go by words of the error, wherever they stand: "not found" was a
+    deletion that had nothing to delete.
+    """
     misleading = re.compile("not found|notfound|already exists|timed? ?out|connection|unauthorized|no matches for kind", re.IGNORECASE)
     for answer in every(who):
         assert not misleading.search(answer.message), answer.message

@@ -134,7 +134,11 @@ def test_but_for_default_except():
 
 
 def test_who_may_register_without_a_signature_is_nobodys_own_affair():
-    """Under `Agents` a human changes `default` freely. Not its exceptions, where another environment protects from people: who stands there registers people, who sign for that one too."""
+    """Under `Agents` a human changes `default` freely.
+
+    Not its exceptions, where another environment protects from people: who stands there registers
+    people, who sign for that one too.
+    """
     default, strict = environment(registration=CLOSED), environment("prod", PEOPLE)
     world = snapshot(default, strict)
     ghost = replace(default, exceptions=(Subject(SubjectKind.USER, "erin@example.com"),))
@@ -181,7 +185,10 @@ def test_shedding_the_name_that_bars_a_sponsor_is_as_changing_the_sponsors(level
 
 
 def test_who_registers_people_freely_frees_no_sponsor_with_the_same_change():
-    """`default.spec.except` lets them add a team. The environments that hold them back for the name have a say all the same."""
+    """`default.spec.except` lets them add a team.
+
+    The environments that hold them back for the name have a say all the same.
+    """
     default = environment(registration=CLOSED, exceptions=(Subject(SubjectKind.USER, HUMAN.username),))
     world = snapshot(default, environment("prod", PEOPLE, teams=("web",)), identity(sponsors=("oidc:bob",)))
     shed = replace(BOB, usernames=("bob@example.com",))
@@ -193,7 +200,7 @@ def test_who_registers_people_freely_frees_no_sponsor_with_the_same_change():
     assert names(held(BOB, replace(shed, teams=("sre",)), user("dave@example.com"), world)) == {"default", "prod"}
 
 
-# ── what whoever made the change is told ────────────────────────────────────────────────────────────────────────────────────────────
+# ── what whoever made the change is told ──────────────────────────────────────────────────────────
 
 
 def told(old, new, who=HUMAN, world=OPEN_WORLD):

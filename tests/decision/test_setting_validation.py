@@ -1,4 +1,6 @@
-"""What is refused when a setting is created or changed: lock-outs, weak or doubled keys, two people of one name."""
+"""What is refused when a setting is created or changed: lock-outs, weak or doubled keys, two people
+of one name.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -135,7 +137,7 @@ def test_sponsors_who_leave_nobody_to_sign_are_a_warning():
     assert check_identity(identity("x"), nobody, our_namespace="c", by=ERIN).warnings == (), "there is nobody yet"
 
 
-# ── reviewers ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── reviewers ─────────────────────────────────────────────────────────────────────────────────────
 
 SESSIONS = snapshot(environment(), person("bob"), identity("team", named("kiro-*"), named("dave", groups=("ai",))))
 OWN_NAME = snapshot(environment(), person("bob"), identity("own", named("*@example.com"), sponsors=(), sponsor_from_username=True))
@@ -190,7 +192,7 @@ def test_an_expired_key_is_a_warning():
     assert check_reviewer(expired, WORLD, NOW - timedelta(seconds=1)).warnings == ()
 
 
-# ── environments ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── environments ──────────────────────────────────────────────────────────────────────────────────
 
 
 def test_more_signatures_than_people_is_a_warning_until_registration_closes():

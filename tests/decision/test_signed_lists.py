@@ -28,7 +28,10 @@ def line(request):
 
 
 def listed(request, *signed, says=(), namespace=APPROVE_LIST):
-    """The Approval of `request`, with a signature over the list of `signed`. `says`: its field, if that is not the signed list."""
+    """The Approval of `request`, with a signature over the list of `signed`.
+
+    `says`: its field, if that is not the signed list.
+    """
     text = render_list(map(line, signed))
     return replace(approval(request, text=text, namespace=namespace), statements=says or tuple(map(line, signed)))
 

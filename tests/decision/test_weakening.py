@@ -1,4 +1,7 @@
-"""Which part of a change takes protection away. What only adds must pass: an upgrade, a GitOps sync."""
+"""Which part of a change takes protection away.
+
+What only adds must pass: an upgrade, a GitOps sync.
+"""
 
 from dataclasses import fields, replace
 from datetime import timedelta
@@ -173,7 +176,7 @@ def test_a_label_and_the_same_as_an_expression_are_one():
     assert widens(expression, label)
 
 
-# ── identities ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── identities ────────────────────────────────────────────────────────────────────────────────────
 
 
 def named(name, **fields):
@@ -242,7 +245,7 @@ def test_what_is_covered_is_matched(wide, narrow, who):
         assert matches(wide, who)
 
 
-# ── reviewers ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── reviewers ─────────────────────────────────────────────────────────────────────────────────────
 
 BOB = person("bob", teams=("sre",), usernames=("bob", "oidc:bob"), keys=(key_of("bob"), key_of("spare")))
 
@@ -296,7 +299,10 @@ def test_who_sheds_a_sponsors_name(sponsors, new, freed):
 
 @pytest.mark.parametrize(("agents", "freed"), [("oidc:*", True), ("other:*", False)])
 def test_who_sheds_the_name_under_which_their_agent_runs(agents, freed):
-    """With `sponsorFrom: Username` the agent has its human's username. By another one they could then sign for it."""
+    """With `sponsorFrom: Username` the agent has its human's username.
+
+    By another one they could then sign for it.
+    """
     borrowed = identity("own", Subject(SubjectKind.USER, agents), sponsors=(), sponsor_from_username=True)
     assert bool(frees_a_sponsor(BOB, replace(BOB, usernames=("bob",)), [borrowed])) is freed
 
@@ -306,8 +312,11 @@ def test_nobody_is_freed_by_being_registered():
 
 
 def test_every_field_of_an_environment_can_be_weakened():
-    """A field that is added later must have its rule, or stand here with the reason why it has none."""
-    # Names and versions protect nobody. A lockdown is the operator's to write; glass has its own conditions (decision/emergency.py).
+    """A field that is added later must have its rule, or stand here with the reason why it has
+    none.
+    """
+    # Names and versions protect nobody. A lockdown is the operator's to write; glass has its own
+    # conditions (decision/emergency.py).
     harmless = {"meta", "lockdown", "glass"}
     rules_weakened = {field for change, _ in WEAKER for field in changed(BASE.approvals, change.get("approvals", BASE.approvals))}
     assert {field for change, _ in WEAKER for field in change} | harmless == {field.name for field in fields(ProtectedEnvironment)}

@@ -1,9 +1,11 @@
-"""`python -m tests.demo` (make demo): starts a cluster of its own, plays the story in it, and takes it down again.
+"""`python -m tests.demo` (make demo): starts a cluster of its own, plays the story in it, and takes
+it down again.
 
 PLAIN=1 signs with kubectl and ssh-keygen instead of the plugin   CLUSTER=local|kind   KEEP=1 keeps the cluster
 PACE=seconds between two sentences (0: none)   COUNTERSIGN_STATE another folder for its state
 
-`python -m tests.demo record` (make recording) writes the story to docs/demo.cast and docs/demo.svg instead of showing it.
+`python -m tests.demo record` (make recording) writes the story to docs/demo.cast and docs/demo.svg
+instead of showing it.
 """
 
 import os
@@ -46,7 +48,8 @@ def main() -> int:
         stage.plain("\nInterrupted.")
         return 130
     except BrokenPipeError:  # `make demo | less`, and the reader has gone
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # else Python complains when it ends
+        # Else Python complains when it ends.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 141
 
 
@@ -114,7 +117,9 @@ def a_cluster(stage: Stage, layout: Layout) -> Iterator[Cluster]:
 
 
 def _take_down(stage: Stage, layout: Layout) -> None:
-    """Neither a second Ctrl-C nor a reader who has gone (`make demo | less`) may leave half a cluster behind."""
+    """Neither a second Ctrl-C nor a reader who has gone (`make demo | less`) may leave half a
+    cluster behind.
+    """
     before = {ending: signal.signal(ending, signal.SIG_IGN) for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     try:
         stage.plain("\nTaking the cluster down")

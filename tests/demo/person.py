@@ -1,4 +1,7 @@
-"""Somebody at a shell prompt. The demo and the docs' commands run through this: what is shown is what bash was given."""
+"""Somebody at a shell prompt.
+
+The demo and the docs' commands run through this: what is shown is what bash was given.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,9 @@ from tests.support.conversation import Ran, converse
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """One user of a cluster in a folder that is home and working directory: kubeconfig set, kubectl and `python` in the PATH."""
+    """One user of a cluster in a folder that is home and working directory: kubeconfig set, kubectl
+    and `python` in the PATH.
+    """
 
     name: str
     folder: Path
@@ -24,7 +29,9 @@ class Person:
 
     @classmethod
     def at(cls, layout: Layout, name: str, folder: Path) -> Person:
-        """`name` has a kubeconfig in the cluster's state folder; the SSH key of that name, if any, is the one in ~/.ssh."""
+        """`name` has a kubeconfig in the cluster's state folder; the SSH key of that name, if any,
+        is the one in ~/.ssh.
+        """
         ssh = folder / ".ssh"
         ssh.mkdir(mode=0o700, parents=True, exist_ok=True)
         for source in (layout.ssh / name, layout.ssh / f"{name}.pub"):

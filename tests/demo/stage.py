@@ -32,7 +32,9 @@ def expect(truth: bool, sentence: str) -> None:
 
 
 def pace(environment: Mapping[str, str], *, terminal: bool) -> float:
-    """Seconds between two sentences. PACE wins; without a terminal, or in CI, nobody is there to wait for.
+    """Seconds between two sentences.
+
+    PACE wins; without a terminal, or in CI, nobody is there to wait for.
 
     Raises:
         Surprise: PACE is not a number of seconds
@@ -87,7 +89,9 @@ class Stage:
         self.plain(self._in(_RED, text))
 
     def types(self, person: Person, command: str, *, answers: Sequence[tuple[str, str]] = (), timeout: float = 120) -> Ran:
-        """Shows the command at the person's prompt, runs it at a terminal, shows what came out. `answers`: (question, answer).
+        """Shows the command at the person's prompt, runs it at a terminal, shows what came out.
+
+        `answers`: (question, answer).
 
         Raises:
             Surprise: it did not end in time

@@ -1,4 +1,7 @@
-"""The story that the demo plays: refused, signed, let through, undone. Every step asserts what it shows."""
+"""The story that the demo plays: refused, signed, let through, undone.
+
+Every step asserts what it shows.
+"""
 
 import shutil
 from collections.abc import Callable, Sequence
@@ -147,7 +150,10 @@ class Story:
         return replace(person, environment=environment)
 
     def _build(self) -> None:
-        """Anew, if an earlier demo has left it in a cluster that was kept. The address is given by hand, as there is no cloud."""
+        """Anew, if an earlier demo has left it in a cluster that was kept.
+
+        The address is given by hand, as there is no cloud.
+        """
         address = '{"status":{"loadBalancer":{"ingress":[{"ip":"203.0.113.10"}]}}}'
         for command in (
             f"delete -f {MANIFEST} --ignore-not-found",

@@ -1,4 +1,6 @@
-"""A recording of the demo: docs/demo.cast in asciinema's format, and its key moments as a picture."""
+"""A recording of the demo: docs/demo.cast in asciinema's format, and its key moments as a
+picture.
+"""
 
 import io
 import json
@@ -15,7 +17,8 @@ from tests.demo.stage import PACE, WIDTH, Stage
 
 CAST, PICTURE = ROOT / "docs" / "demo.cast", ROOT / "docs" / "demo.svg"
 _HEIGHT = 32
-# Refused, signed, let through: the lines with which the picture's three commands end. Of the refusal more follows.
+# Refused, signed, let through: the lines with which the picture's three commands end. Of the
+# refusal more follows.
 _MOMENTS = ("Error from server (Forbidden): ", "bob signed: ", 'namespace "payments" deleted')
 _SECONDS = 3
 _PROMPT = re.compile(r"\x00\n\x1b\[1m\w+\$")
@@ -46,7 +49,11 @@ _SVG = """\
 
 
 class Tape(io.StringIO):
-    """Takes what the demo writes. Its clock runs with the pauses for the viewer alone, so that another recording has the same times."""
+    """Takes what the demo writes.
+
+    Its clock runs with the pauses for the viewer alone, so that another recording has the same
+    times.
+    """
 
     def __init__(self) -> None:
         super().__init__()

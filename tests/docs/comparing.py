@@ -26,7 +26,10 @@ def plain(line: str) -> str:
 
 
 def difference(shown: Sequence[str], said: Sequence[str]) -> str:
-    """What the page shows and the command did not say; "" where they agree. A line `...` stands for any number of lines."""
+    """What the page shows and the command did not say; "" where they agree.
+
+    A line `...` stands for any number of lines.
+    """
     wanted = [plain(line) for line in shown]
     actual = [plain(line) for line in said if line.strip()]
     return "" if _matches(wanted, actual) else _explained(wanted, actual)

@@ -1,4 +1,6 @@
-"""The daily jobs that agents cannot do alone, as the table of docs/profiles.md: `python -m tests.docs.jobs` writes it there."""
+"""The daily jobs that agents cannot do alone, as the table of docs/profiles.md: `python -m
+tests.docs.jobs` writes it there.
+"""
 
 from __future__ import annotations
 

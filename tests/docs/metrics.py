@@ -31,7 +31,9 @@ def families() -> set[str]:
 
 
 def silent_at_first() -> set[str]:
-    """Counters that a new process does not show: their first rise is from nothing, which Prometheus' increase() does not see."""
+    """Counters that a new process does not show: their first rise is from nothing, which
+    Prometheus' increase() does not see.
+    """
     return {name for name, family in _shown() if family.type == "counter" and not family.samples}
 
 

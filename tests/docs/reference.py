@@ -1,4 +1,6 @@
-"""The pages that are made from the CRDs and from the attacks: `python -m tests.docs.reference` writes them."""
+"""The pages that are made from the CRDs and from the attacks: `python -m tests.docs.reference`
+writes them.
+"""
 
 from __future__ import annotations
 

@@ -19,7 +19,9 @@ print(sorted({kind for webhook in configuration.body["webhooks"] for rule in web
 
 
 def test_one_row_guards_a_kind(tmp_path: Path) -> None:
-    """As the page says: the row goes into the table, and the API server asks about deletions of that kind."""
+    """As the page says: the row goes into the table, and the API server asks about deletions of
+    that kind.
+    """
     package = tmp_path / "countersign"
     shutil.copytree(ROOT / "controller/countersign", package)
     table = package / "resources/guarded_kinds.py"

@@ -1,4 +1,6 @@
-"""docs/decision-log.md shows a record as the webhook writes it, and has each field and each reason."""
+"""docs/decision-log.md shows a record as the webhook writes it, and has each field and each
+reason.
+"""
 
 import json
 import re

@@ -1,4 +1,6 @@
-"""README and docs/how-to.md: what their commands and blocks would write is accepted, and the README registers everybody whom it names."""
+"""README and docs/how-to.md: what their commands and blocks would write is accepted, and the README
+registers everybody whom it names.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,10 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def written_by_commands(name: str, capsys: pytest.CaptureFixture[str]) -> list[dict[str, Any]]:
-    """Of a page, by its `kubectl countersign add` and `protect`. Each has the files of keys that it names. `--replace` changes what is there."""
+    """Of a page, by its `kubectl countersign add` and `protect`.
+
+    Each has the files of keys that it names. `--replace` changes what is there.
+    """
     written: list[dict[str, Any]] = []
     for line in (line for block in page(name).blocks("sh") for line in block.lines if line.startswith(WRITING) and "--replace" not in line):
         arguments = shlex.split(line, comments=True)[2:]

@@ -12,7 +12,8 @@ ADDRESSES = [
 ]
 
 
-@pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")  # apprise imports it where there still is one
+# apprise imports it where there still is one.
+@pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 def test_each_address_is_one() -> None:
     assert len(ADDRESSES) == 4
     assert [url for url in ADDRESSES if ApprisePost().fault(url)] == []

@@ -1,4 +1,6 @@
-"""docs/operations.md is what the code and the chart are: each metric, each alert and what to do at it."""
+"""docs/operations.md is what the code and the chart are: each metric, each alert and what to do at
+it.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,9 @@ def test_alerts_name_metrics_that_there_are() -> None:
 
 
 def test_an_alert_sees_the_first_time() -> None:
-    """increase() needs a value before: where a new process shows none, the series itself is the news."""
+    """increase() needs a value before: where a new process shows none, the series itself is the
+    news.
+    """
     silent = metrics.silent_at_first()
     rising = [(rule["expr"], name) for rule in RULES for name in re.findall(r"increase\((\w+)\[", rule["expr"]) if name in silent]
     assert [expression for expression, name in rising if f"({name} unless {name} offset" not in expression] == []

@@ -1,4 +1,6 @@
-"""What README and docs name is there: links, files, make targets, values of the chart, our kinds; and what they quote is what the code says."""
+"""What README and docs name is there: links, files, make targets, values of the chart, our kinds;
+and what they quote is what the code says.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +55,9 @@ def test_commands_are_written_as_a_shell_reads_them() -> None:
 
 
 def test_every_block_is_of_a_known_language() -> None:
-    """sh is checked, console is run, yaml is read, python is tried by test_contributing.py; what has no language is a picture."""
+    """sh is checked, console is run, yaml is read, python is tried by test_contributing.py; what
+    has no language is a picture.
+    """
     assert faults_of(lambda each: {block.language for block in each.blocks()} - {"sh", "console", "yaml", "python", ""}) == {}
 
 
@@ -121,16 +125,21 @@ def _manifest_faults(each: Page, manifest: dict[str, Any]) -> list[str]:
     if parse := _PARSERS.get(manifest["kind"]):
         parse({**manifest, "metadata": {**manifest["metadata"], "uid": "u", "resourceVersion": "1"}})
         return []
-    if each.name == "docs/page.md":  # tests/chart/test_page.py and tests/e2e/test_page.py go by these
+    # tests/chart/test_page.py and tests/e2e/test_page.py go by these.
+    if each.name == "docs/page.md":
         return []
-    if each.name == "docs/gitops.md" and manifest["kind"] == "Application":  # tests/e2e/test_gitops.py goes by it
+    # tests/e2e/test_gitops.py goes by it.
+    if each.name == "docs/gitops.md" and manifest["kind"] == "Application":
         return []
     return faults(VERSIONS[-1], manifest)
 
 
 @pytest.mark.parametrize("name", ["README.md", "docs/agents.md"])
 def test_the_refusal_is_what_the_code_says(name: str) -> None:
-    """The page's first refusal, built anew by the code from the names that stand in it. A line `...` leaves some out."""
+    """The page's first refusal, built anew by the code from the names that stand in it.
+
+    A line `...` leaves some out.
+    """
     shown = next(command.shown for command in page(name).commands() if command.text == "kubectl delete namespace payments")
     found = re.search(
         r'SIGNATURES: (?P<request>\S+)\. .* namespace "(?P<namespace>[^"]+)" on (?P<cluster>\S+)\. ', "\n".join(shown), re.MULTILINE

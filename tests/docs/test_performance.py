@@ -1,4 +1,6 @@
-"""`make bench` finds the place for its figures in docs/performance.md, and leaves the rest as it is."""
+"""`make bench` finds the place for its figures in docs/performance.md, and leaves the rest as it
+is.
+"""
 
 from tests.bench.__main__ import PAGE, written
 

@@ -1,4 +1,7 @@
-"""docs/posture.md has a row for each bypass, with the words that the code says it with. `doctor` tells the rest, and the remedies."""
+"""docs/posture.md has a row for each bypass, with the words that the code says it with.
+
+`doctor` tells the rest, and the remedies.
+"""
 
 from countersign.escalation.posture.bypasses import BYPASSES, Bypass, Refused
 from tests.docs.pages import page

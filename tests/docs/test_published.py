@@ -1,4 +1,7 @@
-"""Alerts and refusals of installed versions link to the manual. So each page and heading in published.txt keeps opening."""
+"""Alerts and refusals of installed versions link to the manual.
+
+So each page and heading in published.txt keeps opening.
+"""
 
 from pathlib import Path
 

@@ -1,6 +1,8 @@
-"""docs/refused.md: each refusal that the code can say is quoted in one section, and each quote is what the code says.
+"""docs/refused.md: each refusal that the code can say is quoted in one section, and each quote is
+what the code says.
 
-Not held: what reviewers are told of their signatures, and what settings are not accepted. Each of these sentences names its own remedy.
+Not held: what reviewers are told of their signatures, and what settings are not accepted. Each of
+these sentences names its own remedy.
 """
 
 from __future__ import annotations
@@ -36,7 +38,9 @@ _, *SECTIONS = re.split(r"^### ", page("docs/refused.md").text, flags=re.MULTILI
 QUOTES = {text.partition("\n")[0]: re.findall(r"^> (.+)$", text, re.MULTILINE) for text in SECTIONS}
 """By heading."""
 LEAST = 20
-"""Characters of a quote's own: a shorter one could speak for refusals that nobody has written about."""
+"""Characters of a quote's own: a shorter one could speak for refusals that nobody has written
+about.
+"""
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = change_request()
@@ -76,7 +80,10 @@ def _said_to_reviewers() -> Iterator[str]:
 
 
 def _handed_to(function: str, module: ModuleType) -> Iterator[str]:
-    """The sentences that a module's source hands to a function, directly or by a name. `…` stands for what is filled in."""
+    """The sentences that a module's source hands to a function, directly or by a name.
+
+    `…` stands for what is filled in.
+    """
     tree = ast.parse(inspect.getsource(module))
     named = [(ast.unparse(target), node.value) for node in ast.walk(tree) if isinstance(node, ast.Assign) for target in node.targets]
     named += [(ast.unparse(node.target), node.value) for node in ast.walk(tree) if isinstance(node, ast.AnnAssign) and node.value]
@@ -111,7 +118,8 @@ def _said_by_the_api_server() -> Iterator[str]:
     assert isinstance(denied, Deny)
     yield denied.sentence
     yield f'failed calling webhook "agents-0.kube-countersign.dev": failed to call webhook: Post "https://countersign-webhook{REVIEWS}"'
-    # To whom the policy jail holds: k8s.io/apimachinery pkg/api/errors/errors.go, NewGenericServerResponse.
+    # To whom the policy jail holds: k8s.io/apimachinery pkg/api/errors/errors.go,
+    # NewGenericServerResponse.
     yield "the server has received too many requests and has asked us to try again later"
 
 

@@ -1,4 +1,6 @@
-"""What `make docs` makes a site of, checked without its packages: each page is in the navigation. test_pages.py checks links and anchors."""
+"""What `make docs` makes a site of, checked without its packages: each page is in the navigation.
+test_pages.py checks links and anchors.
+"""
 
 import re
 import runpy

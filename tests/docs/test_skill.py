@@ -1,4 +1,6 @@
-"""The skill that agents' owners install: coding agents read its front matter, and it says what the program does."""
+"""The skill that agents' owners install: coding agents read its front matter, and it says what the
+program does.
+"""
 
 import re
 
@@ -13,7 +15,9 @@ _, _FRONT, _TEXT = _FILE.read_text().split("---\n", 2)
 
 
 def test_its_front_matter_is_what_agents_take() -> None:
-    """https://agentskills.io/specification: the name is the folder's, and the description has 1024 characters at most."""
+    """https://agentskills.io/specification: the name is the folder's, and the description has 1024
+    characters at most.
+    """
     front = yaml.safe_load(_FRONT)
     assert front["name"] == _FILE.parent.name
     assert "WAITING FOR HUMAN SIGNATURES" in front["description"]

@@ -1,4 +1,6 @@
-"""Every attack stands in the threat model below the answer that its test proves, and the threat model names nothing that is not there."""
+"""Every attack stands in the threat model below the answer that its test proves, and the threat
+model names nothing that is not there.
+"""
 
 from __future__ import annotations
 

@@ -35,7 +35,9 @@ _NODES = {"nodes", "csinodes.storage.k8s.io"}
 
 @dataclass(frozen=True)
 class Inventory:
-    """Every object of every kind that can be listed, as `plural.group namespace/name`; and whose labels and annotations bear marks of ours."""
+    """Every object of every kind that can be listed, as `plural.group namespace/name`; and whose
+    labels and annotations bear marks of ours.
+    """
 
     objects: frozenset[str]
     marks: frozenset[str]
@@ -59,7 +61,10 @@ class Inventory:
 
     @property
     def ours(self) -> set[str]:
-        """What is there by its name or kind because of Countersign. People's own objects that only bear a mark are not, nor kind's nodes."""
+        """What is there by its name or kind because of Countersign.
+
+        People's own objects that only bear a mark are not, nor kind's nodes.
+        """
         found = set()
         for each in self.objects:
             kind, name = each.split()
@@ -79,8 +84,8 @@ def _collections(api: Api) -> Iterator[tuple[str, str]]:
 
 
 def is_kept(thing: str) -> bool:
-    """Of an inventory, what uninstalling leaves: the records (a definition of ours, an object of one, or what was kept of a deletion) and the roles
-    of agents.
+    """Of an inventory, what uninstalling leaves: the records (a definition of ours, an object of
+    one, or what was kept of a deletion) and the roles of agents.
     """
     return (
         OURS in thing
@@ -109,7 +114,9 @@ def bare_cluster(folder: Path) -> Iterator[Cluster]:
 
 
 def install(cluster: Cluster) -> None:
-    """What `make up` does where Countersign is missing: chart, processes, Reviewers, identities; in force when it returns."""
+    """What `make up` does where Countersign is missing: chart, processes, Reviewers, identities; in
+    force when it returns.
+    """
     up.up(cluster.paths, cluster.kind, QUIET)
 
 
@@ -124,7 +131,9 @@ def run_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
 
 
 def uninstall(cluster: Cluster) -> None:
-    """`helm uninstall`, and the processes that no pod runs are stopped as a node would stop them."""
+    """`helm uninstall`, and the processes that no pod runs are stopped as a node would stop
+    them.
+    """
     if cluster.is_local:
         cluster.stop_webhook()
         cluster.stop_operator()
@@ -150,7 +159,9 @@ def values_of(cluster: Cluster) -> Json:
 
 
 def release(cluster: Cluster, user: str, *arguments: str | Path, timeout: float = 120) -> subprocess.CompletedProcess[str]:
-    """The real helm on our release: release(cluster, "alice", "upgrade", CHART, "--reuse-values")."""
+    """The real helm on our release: release(cluster, "alice", "upgrade", CHART,
+    "--reuse-values").
+    """
     verb, *rest = arguments
     return cluster.helm(user, verb, RELEASE, *rest, "--namespace", NAMESPACE, timeout=timeout)
 
@@ -182,7 +193,8 @@ def people_of(cluster: Cluster) -> people.People:
 
 
 def typed(cluster: Cluster, user: str, name: str, *, section: str = "", given: str = "") -> list[str]:
-    """What each `sh` block of a page, or of one section, prints when somebody types it at the root of a checkout; it has to go through.
+    """What each `sh` block of a page, or of one section, prints when somebody types it at the root
+    of a checkout; it has to go through.
 
     `given` is what that person adds to whatever names the chart: this cluster's values.
     """

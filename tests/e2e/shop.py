@@ -43,7 +43,10 @@ def as_file(documents):
 
 
 def state(cluster, namespace, documents):
-    """What people have written of each. Of a Job only its pods' spec: it comes back suspended, with a new selector."""
+    """What people have written of each.
+
+    Of a Job only its pods' spec: it comes back suspended, with a new selector.
+    """
     ran = cluster.kubectl("admin", "-n", namespace, "get", "-f", "-", "--ignore-not-found", "-o", "json", stdin=as_file(documents))
     found = {}
     for each in json.loads(ran.stdout)["items"]:

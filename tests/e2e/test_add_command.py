@@ -1,4 +1,6 @@
-"""`kubectl countersign add` and `protect` at a terminal, with the real kubectl: what a platform engineer reads, from the warning to the second try."""
+"""`kubectl countersign add` and `protect` at a terminal, with the real kubectl: what a platform
+engineer reads, from the warning to the second try.
+"""
 
 import json
 import re
@@ -14,7 +16,9 @@ APPLY = "[y/N] "
 
 @pytest.fixture
 def alice(cluster, tmp_path):
-    """She is a reviewer and administers the cluster, in which an approved change has closed registration."""
+    """She is a reviewer and administers the cluster, in which an approved change has closed
+    registration.
+    """
     name = cluster.namespace()
     cluster.signed_for(lambda: cluster.delete_namespace("kiro", name)).passed()
     return Person.at(cluster.paths, "alice", tmp_path)

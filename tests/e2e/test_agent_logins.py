@@ -1,4 +1,6 @@
-"""docs/agent-logins.md: an identity provider of our own, and an API server with the page's configuration, which marks agents' tokens."""
+"""docs/agent-logins.md: an identity provider of our own, and an API server with the page's
+configuration, which marks agents' tokens.
+"""
 
 import base64
 import json

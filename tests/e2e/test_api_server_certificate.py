@@ -1,4 +1,6 @@
-"""The webhook answers the API server alone, which shows it a certificate. tests/http has strangers with every other one."""
+"""The webhook answers the API server alone, which shows it a certificate. tests/http has strangers
+with every other one.
+"""
 
 import json
 
@@ -15,7 +17,9 @@ CALLER = "countersign-caller"
 
 @pytest.fixture
 def certified(cluster, tmp_path):
-    """The API server shows a certificate (AdmissionConfiguration, docs/webhook-hardening.md), and the webhook asks for it."""
+    """The API server shows a certificate (AdmissionConfiguration, docs/webhook-hardening.md), and
+    the webhook asks for it.
+    """
     flags, group = cluster.paths.state / "api-server-flags.json", "apiserver.config.k8s.io/v1"
     pair, file = Authority.load_or_make(tmp_path / "ca.crt", tmp_path / "ca.key").client(CALLER), tmp_path / "client.pem"
     file.write_bytes(pair.key + pair.certificate)
@@ -26,7 +30,8 @@ def certified(cluster, tmp_path):
     (tmp_path / "admission.json").write_text(json.dumps({"apiVersion": group, "kind": "AdmissionConfiguration", "plugins": plugins}))
     flags.write_text(json.dumps({"admission-control-config-file": str(tmp_path / "admission.json")}))
     cluster.restart_api_server()
-    cluster.reconfigure(apiServerClient={"ca": (tmp_path / "ca.crt").read_text(), "commonNames": [CALLER]})  # in force: kiro is refused
+    # In force: kiro is refused.
+    cluster.reconfigure(apiServerClient={"ca": (tmp_path / "ca.crt").read_text(), "commonNames": [CALLER]})
     yield
     flags.unlink()
     cluster.restart_api_server()

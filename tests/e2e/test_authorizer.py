@@ -1,4 +1,6 @@
-"""The authorizer, asked by a real API server: it holds a cluster-admin agent, is asked about nobody else, and fails closed for agents alone."""
+"""The authorizer, asked by a real API server: it holds a cluster-admin agent, is asked about nobody
+else, and fails closed for agents alone.
+"""
 
 import hashlib
 import os
@@ -56,13 +58,17 @@ def became(answer):
 
 
 def wait_denied(cluster, user):
-    """The API server goes by an impersonation that it has let through for ten seconds (apiserver filters/impersonation/cache.go)."""
+    """The API server goes by an impersonation that it has let through for ten seconds (apiserver
+    filters/impersonation/cache.go).
+    """
     waiting.until(lambda: not become(cluster, user).ok, f"{user} was to be denied impersonation", timeout=15, pause=0.5)
     denied(become(cluster, user))
 
 
 def counted(cluster):
-    """How often the webhook was asked for an opinion on somebody's attempt (the operator's own questions are counted apart), on all replicas."""
+    """How often the webhook was asked for an opinion on somebody's attempt (the operator's own
+    questions are counted apart), on all replicas.
+    """
     metrics = cluster.webhook_metrics()
     found = re.findall(r"^countersign_authorizer_(?:opinions|unreadable|undecided)_total(?:\{.*\})? ([0-9.e+]+)$", metrics, re.MULTILINE)
     assert found
@@ -91,7 +97,9 @@ def asked(cluster, user, **attributes):
 
 
 def test_the_api_server_asks_about_exactly_what_the_rule_denies(cluster, authorization):
-    """The same rule stands in Python, which answers, and in CEL, by which the API server decides whether to ask."""
+    """The same rule stands in Python, which answers, and in CEL, by which the API server decides
+    whether to ask.
+    """
     rogue = "system:serviceaccount:agents:rogue"
     for _, bypass in DENIED:
         answer = asked(cluster, rogue, **attributes(bypass))
@@ -191,7 +199,8 @@ def test_a_new_agent_is_held_once_the_files_are_delivered(cluster, authorization
 
 
 def test_what_it_refuses_is_no_bypass_any_more(cluster, authorization):
-    agent = cluster.new_agent(f"poke-{secrets.token_hex(3)}")  # a change of RBAC: what another authorizer says is asked only now and then
+    # A change of RBAC: what another authorizer says is asked only now and then.
+    agent = cluster.new_agent(f"poke-{secrets.token_hex(3)}")
     authorization.deliver(naming=f"system:serviceaccount:agents:{agent}")
 
     def bypasses():
@@ -222,7 +231,10 @@ TAMPERED = {
 
 
 def test_the_script_takes_nothing_that_the_operator_does_not_write(cluster, authorization, tmp_path):
-    """Whoever may write the ConfigMap shall not command the API server. The operator is away, so that nobody puts it right meanwhile."""
+    """Whoever may write the ConfigMap shall not command the API server.
+
+    The operator is away, so that nobody puts it right meanwhile.
+    """
     url, folder = path("configmaps", CONFIG_MAP, namespace=NAMESPACE), tmp_path / "host"
     folder.mkdir()
     cluster.stop_operator()

@@ -1,4 +1,6 @@
-"""docs/autorun.md with real clients: whom the API server sees when a person types, and when a tool's child does."""
+"""docs/autorun.md with real clients: whom the API server sees when a person types, and when a
+tool's child does.
+"""
 
 import json
 import re
@@ -46,7 +48,9 @@ def erin(cluster, name, tmp_path):
 
 
 def laptop(cluster, name, tmp_path):
-    """Two files in KUBECONFIG. The context `prod` has single sign-on, `second` the same at another address, and `static` a certificate."""
+    """Two files in KUBECONFIG. The context `prod` has single sign-on, `second` the same at another
+    address, and `static` a certificate.
+    """
     person = Person.at(cluster.paths, name, tmp_path / "Erin's home")
     home = person.folder
     for folder in (".kube", ".claude", ".codex", ".kiro", "bin", "tmp"):

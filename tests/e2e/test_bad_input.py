@@ -1,4 +1,6 @@
-"""Requesters whose names nobody can read, and objects that are huge: a right answer in bounded time, never an error of ours."""
+"""Requesters whose names nobody can read, and objects that are huge: a right answer in bounded
+time, never an error of ours.
+"""
 
 import json
 import time
@@ -43,7 +45,9 @@ def readable(answer):
 
 
 def certificate_of(cluster, name, *groups):
-    """As somebody whose client certificate bears this name; no library minds what stands in it, nor does the API server."""
+    """As somebody whose client certificate bears this name; no library minds what stands in it, nor
+    does the API server.
+    """
     authority = Authority.load(cluster.paths.pki / "ca.crt", cluster.paths.pki / "ca.key")
     parts = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group, _validate=False) for group in groups]
     subject = x509.Name([*parts, x509.NameAttribute(NameOID.COMMON_NAME, name, _validate=False)])
@@ -62,7 +66,9 @@ def from_people(cluster):
 @pytest.mark.filterwarnings("ignore:Attribute's length must be:UserWarning")
 @pytest.mark.parametrize("name", NAMES.values(), ids=NAMES)
 def test_a_requester_of_an_odd_name(cluster, from_people, name):
-    """Is held back as anybody, told of in one line, signed for by somebody else, and nobody whom the name looks like."""
+    """Is held back as anybody, told of in one line, signed for by somebody else, and nobody whom
+    the name looks like.
+    """
     namespace = cluster.inside(from_people)
     url = path("namespaces", namespace)
     with certificate_of(cluster, name, "system:masters") as odd:
@@ -86,7 +92,9 @@ def test_a_requester_of_an_odd_name(cluster, from_people, name):
 @pytest.mark.filterwarnings("ignore:Attribute's length must be:UserWarning")
 @pytest.mark.parametrize("length", [1025, 5000])
 def test_a_name_that_no_change_request_can_hold(cluster, from_people, length):
-    """Is refused for good: nobody could be asked to sign for it. (Past 4096 the webhook does not read it, and the API server has its own words.)"""
+    """Is refused for good: nobody could be asked to sign for it. (Past 4096 the webhook does not
+    read it, and the API server has its own words.)
+    """
     url = path("namespaces", cluster.inside(from_people))
     with certificate_of(cluster, "b" * length, "system:masters") as odd:
         answer = prompt(lambda: odd.request("DELETE", url))

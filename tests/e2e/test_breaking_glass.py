@@ -1,4 +1,6 @@
-"""Reviewers are lost: a human cluster administrator goes on within minutes, loudly; an agent never (docs/breaking-glass.md)."""
+"""Reviewers are lost: a human cluster administrator goes on within minutes, loudly; an agent never
+(docs/breaking-glass.md).
+"""
 
 import json
 import re
@@ -62,7 +64,8 @@ def test_people_go_on_without_signatures_and_everybody_hears_of_it(cluster, shor
         other = cluster.namespace("other", {TEAM: team})
         cluster.delete_namespace("kiro", other).held()
 
-        # Told by condition, Events, metric, log, records, and in the decision itself. The Events come last of what the operator does.
+        # Told by condition, Events, metric, log, records, and in the decision itself. The Events
+        # come last of what the operator does.
         waiting.until(lambda: is_broken(cluster, told), "the condition was to say it")
         assert ALICE in condition(cluster)["message"]
 
@@ -84,7 +87,9 @@ def test_people_go_on_without_signatures_and_everybody_hears_of_it(cluster, shor
 
 
 def test_the_role_for_it_is_enough_for_each_step_of_the_page(cluster, short, tmp_path):
-    """The commands as they stand there, but for the name of the new reviewer and how long one waits."""
+    """The commands as they stand there, but for the name of the new reviewer and how long one
+    waits.
+    """
     announce, register = re.findall(r"```sh\n(.*?)```", page("docs/breaking-glass.md").text, re.DOTALL)[:2]
     oncall = cluster.new_human(f"{unique('oncall')}@example.com", role="countersign-break-glass")
     person, new = Person.at(cluster.paths, oncall, tmp_path), unique("dora")

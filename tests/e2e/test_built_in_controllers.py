@@ -1,4 +1,6 @@
-"""Which accounts are kube-controller-manager's own: a newer Kubernetes may bring some that our list lacks."""
+"""Which accounts are kube-controller-manager's own: a newer Kubernetes may bring some that our list
+lacks.
+"""
 
 from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT
 from tests.controlplane.api import path

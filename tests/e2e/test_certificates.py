@@ -1,4 +1,6 @@
-"""The webhook's certificate and its authority change on a real API server, while an agent goes on asking."""
+"""The webhook's certificate and its authority change on a real API server, while an agent goes on
+asking.
+"""
 
 import base64
 import socket
@@ -23,7 +25,9 @@ AUTHORITY = path("secrets", "countersign-webhook-ca", namespace=NAMESPACE)
 
 @contextmanager
 def asking(cluster):
-    """An agent's dry runs are held by our answer, and the webhook is trusted by a CA bundle of two seconds ago. Fails at the end of the block."""
+    """An agent's dry runs are held by our answer, and the webhook is trusted by a CA bundle of two
+    seconds ago. Fails at the end of the block.
+    """
     stop, failures, done = threading.Event(), list[str](), [0, 0]
 
     def ask():
@@ -82,7 +86,10 @@ def condition(cluster):
 
 
 def test_the_operators_own_changes_while_an_agent_asks(cluster):
-    """From one authority to another. A new certificate by the same one is simulated, with a year of changes."""
+    """From one authority to another.
+
+    A new certificate by the same one is simulated, with a year of changes.
+    """
     with asking(cluster):
         before = shown(cluster)
         for secret in (SERVED, AUTHORITY):

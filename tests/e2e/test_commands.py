@@ -1,4 +1,6 @@
-"""Every console block of README and docs, typed by the people that it names, on a real cluster: it says what the page shows."""
+"""Every console block of README and docs, typed by the people that it names, on a real cluster: it
+says what the page shows.
+"""
 
 import re
 
@@ -33,7 +35,9 @@ def test_there_are_pages_with_commands():
 
 @pytest.fixture
 def requests(cluster, page):
-    """For each change request that the page names, the namespace is there and kiro has asked: page's name → real name."""
+    """For each change request that the page names, the namespace is there and kiro has asked:
+    page's name → real name.
+    """
     named = {match.group(0): match.group(1) for match in _REQUEST.finditer(page.text)}
     real = {}
     for name, namespace in named.items():

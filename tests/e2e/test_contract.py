@@ -1,4 +1,6 @@
-"""The contract of the ports, kept by the real adapters on the real API server, with the webhook's own credentials."""
+"""The contract of the ports, kept by the real adapters on the real API server, with the webhook's
+own credentials.
+"""
 
 import asyncio
 
@@ -30,7 +32,8 @@ class ClusterSite(Site):
     async def change(self, plural, name, change, *, namespace=""):
         url = path(plural, name, namespace=namespace or None)
         answer = await asyncio.to_thread(self._change, url, change)
-        while answer.status == httpx.codes.CONFLICT:  # the operator writes status and labels meanwhile
+        # The operator writes status and labels meanwhile.
+        while answer.status == httpx.codes.CONFLICT:
             answer = await asyncio.to_thread(self._change, url, change)
         assert answer.ok, answer.body
 
@@ -57,7 +60,8 @@ async def site(cluster, tmp_path):
             yield running
     finally:
         await api.close()
-        await asyncio.sleep(0.25)  # TLS connections end in their own time (aiohttp, Graceful shutdown)
+        # TLS connections end in their own time (aiohttp, Graceful shutdown).
+        await asyncio.sleep(0.25)
 
 
 class TestPorts(Ports):

@@ -1,4 +1,6 @@
-"""The decision log of a session tells who stood behind each decision. test_trying.py verifies it."""
+"""The decision log of a session tells who stood behind each decision. test_trying.py verifies
+it.
+"""
 
 import json
 

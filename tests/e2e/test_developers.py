@@ -1,4 +1,6 @@
-"""Developers without admin's rights, and the agents that they start in a terminal, with the real kubectl."""
+"""Developers without admin's rights, and the agents that they start in a terminal, with the real
+kubectl.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""The table of rules on a real API server: signatures for a stronger account, records, outages, and versions side by side."""
+"""The table of rules on a real API server: signatures for a stronger account, records, outages, and
+versions side by side.
+"""
 
 import pytest
 

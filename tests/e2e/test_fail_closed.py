@@ -1,6 +1,7 @@
 """Countersign is out altogether: agents cannot destroy meanwhile, and others go on (invariant 8).
 
-What else goes on without the webhook: TestWithTheWebhookDown in test_surface.py. How helm repairs it, with nodes: `make chaos`.
+What else goes on without the webhook: TestWithTheWebhookDown in test_surface.py. How helm repairs
+it, with nodes: `make chaos`.
 """
 
 import pytest

@@ -11,7 +11,9 @@ from tests.controlplane.sentinel import settle
 
 
 def test_an_agents_own_fresh_namespace_passes(cluster):
-    settle(cluster.api, mutating=True)  # the first case of all may come before the API server goes by the policy that notes who created it
+    # The first case of all may come before the API server goes by the policy that notes who created
+    # it.
+    settle(cluster.api, mutating=True)
     name = cluster.namespace("own", user="kiro")
     made = cluster.api.get(path("namespaces", name))
     assert made["metadata"]["annotations"][CREATED_BY] == "system:serviceaccount:agents:kiro"

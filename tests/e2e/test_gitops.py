@@ -1,9 +1,10 @@
-"""Argo CD, Flux and `kubectl apply` install the rendered chart, come again, and see no drift: also after the operator has written its fields.
+"""Argo CD, Flux and `kubectl apply` install the rendered chart, come again, and see no drift: also
+after the operator has written its fields.
 
 What they compare: `kubectl diff` is the three-way patch (or the
-server-side apply) of Argo CD as a dry run; Argo CD's own three-way merge of custom kinds never asks the server (gitops-engine,
-pkg/diff/diff.go, threeWayMergePatch); Flux compares its dry run with the live object (fluxcd/pkg, ssa/manager_diff.go, hasDrifted).
-The cases are steps of one story.
+server-side apply) of Argo CD as a dry run; Argo CD's own three-way merge of custom kinds never asks
+the server (gitops-engine, pkg/diff/diff.go, threeWayMergePatch); Flux compares its dry run with the
+live object (fluxcd/pkg, ssa/manager_diff.go, hasDrifted). The cases are steps of one story.
 """
 
 import json
@@ -53,7 +54,9 @@ class Site:
         return f"{root}{home}/{plural}/{manifest['metadata']['name']}"
 
     def versions(self, manifests):
-        """The resourceVersion of each object, which any write changes, but not one that changes nothing."""
+        """The resourceVersion of each object, which any write changes, but not one that changes
+        nothing.
+        """
         urls = [self.url(each) for each in manifests]
         return {url: self.cluster.api.get(url)["metadata"]["resourceVersion"] for url in urls}
 
@@ -75,17 +78,22 @@ class Kubectl:
 
 
 class ClientSide(Kubectl):
-    """`kubectl apply` and Argo CD's default, which asks nobody: what was applied last, what is wanted and what is there are merged."""
+    """`kubectl apply` and Argo CD's default, which asks nobody: what was applied last, what is
+    wanted and what is there are merged.
+    """
 
     def drift(self, manifests):
         found = [super().drift(manifests)]
         for each in manifests:
             if OURS not in each["apiVersion"] and each["kind"] not in ("CustomResourceDefinition", "ClusterRole", "Role", "ConfigMap"):
-                continue  # of its built-in kinds it knows the defaults, as the server does: `kubectl diff`
+                # Of its built-in kinds it knows the defaults, as the server does: `kubectl diff`.
+                continue
             live = self.site.cluster.api.get(self.site.url(each))
-            last = json.loads(live["metadata"].get("annotations", {}).pop(LAST_APPLIED, "{}"))  # a server-side apply takes it away
+            # A server-side apply takes it away.
+            last = json.loads(live["metadata"].get("annotations", {}).pop(LAST_APPLIED, "{}"))
             if last and not last["metadata"]["annotations"]:
-                del last["metadata"]["annotations"]  # kubectl's; Argo CD leaves it out (removeNamespaceAnnotation)
+                # kubectl's; Argo CD leaves it out (removeNamespaceAnnotation).
+                del last["metadata"]["annotations"]
             if three_way(last, each, live) != live:
                 found.append(each["metadata"]["name"])
         return ", ".join(filter(None, found))
@@ -121,7 +129,9 @@ class Flux:
         return ", ".join(found)
 
     def _dry_run(self, manifest):
-        """What would come of it; why it is refused; None where the manifest asks to be left alone."""
+        """What would come of it; why it is refused; None where the manifest asks to be left
+        alone.
+        """
         api, url = self.site.cluster.api_as(self.site.user), self.site.url(manifest)
         if manifest["metadata"].get("annotations", {}).get(FLUX_SSA) == "IfNotPresent" and self.site.cluster.api.exists(url):
             return url, None
@@ -139,7 +149,9 @@ def _compared(document):
 
 
 def three_way(last, wanted, live):
-    """A JSON merge patch of what is wanted over what lives; what was applied last and is wanted no more goes (jsonmergepatch.CreateThreeWay…)."""
+    """A JSON merge patch of what is wanted over what lives; what was applied last and is wanted no
+    more goes (jsonmergepatch.CreateThreeWay…).
+    """
     if not (isinstance(wanted, dict) and isinstance(live, dict)):
         return wanted
     gone = set(last) - set(wanted) if isinstance(last, dict) else set()
@@ -196,7 +208,9 @@ def test_2_the_drift_that_is_there_is_seen(site, tool):
 
 
 def test_3_the_operator_writes_what_is_its_own(site):
-    """Guards, certificate, status, labels; the authorizer's files; registration closed by the first approval; a new key; a repair."""
+    """Guards, certificate, status, labels; the authorizer's files; registration closed by the first
+    approval; a new key; a repair.
+    """
     cluster = site.cluster
     _life.run_processes(cluster, site.values)
     _life.people_of(cluster).register()
@@ -261,7 +275,9 @@ def test_5_only_what_weakens_is_held(site, tool):
 
 
 def test_6_another_versions_definitions_are_left_to_its_operator(site, tmp_path):
-    """Argo CD leaves them out (docs/gitops.md), Flux goes by their annotation; all else is synced."""
+    """Argo CD leaves them out (docs/gitops.md), Flux goes by their annotation; all else is
+    synced.
+    """
     newer = Site(site.cluster, site.user, site.values, _life.with_other_definitions(tmp_path))
     manifests = newer.manifests()
     assert Flux(newer).sync(manifests) == ""
@@ -274,7 +290,9 @@ def test_6_another_versions_definitions_are_left_to_its_operator(site, tmp_path)
 
 
 def ignoring_differences(site, manifest):
-    """What Argo CD makes of a manifest by the Application of docs/gitops.md: what it is to ignore is taken from what lives."""
+    """What Argo CD makes of a manifest by the Application of docs/gitops.md: what it is to ignore
+    is taken from what lives.
+    """
     [block] = [each for each in page("docs/gitops.md").blocks("yaml") if "kind: Application" in each.text]
     application = yaml.safe_load(block.text)["spec"]
     assert "RespectIgnoreDifferences=true" in application["syncPolicy"]["syncOptions"]

@@ -1,4 +1,6 @@
-"""What only a real API server shows of tests/webhook/test_gitops_and_clouds.py: which requests it sends, and what kubectl adds."""
+"""What only a real API server shows of tests/webhook/test_gitops_and_clouds.py: which requests it
+sends, and what kubectl adds.
+"""
 
 import json
 

@@ -1,4 +1,6 @@
-"""Between two versions: the lines of docs/upgrade.md before a rollback, and a plugin that knows more fields than the cluster."""
+"""Between two versions: the lines of docs/upgrade.md before a rollback, and a plugin that knows
+more fields than the cluster.
+"""
 
 import io
 import shlex
@@ -18,7 +20,8 @@ from tests.support.authenticator import SoftwareAuthenticator
 
 def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, monkeypatch):
     monkeypatch.setenv("PATH", str(cluster.paths.bin), prepend=":")
-    monkeypatch.setattr(additions, "_check", lambda _: None)  # as a later plugin, which knows the field
+    # As a later plugin, which knows the field.
+    monkeypatch.setattr(additions, "_check", lambda _: None)
     name, kubectl = unique("older"), Kubectl([f"--kubeconfig={cluster.paths.user('alice')}"])
 
     def refused():

@@ -1,4 +1,6 @@
-"""Every guard that is tampered with is repaired, and each knows a new agent. tests/jailbreak has those that guard each other."""
+"""Every guard that is tampered with is repaired, and each knows a new agent. tests/jailbreak has
+those that guard each other.
+"""
 
 import json
 import time
@@ -19,12 +21,15 @@ def content(obj):
 
 
 def every_guard(cluster):
-    guards = cluster.guards() - {"validatingwebhookconfigurations/countersign-history"}  # it follows earlier tests' deletions
+    # It follows earlier tests' deletions.
+    guards = cluster.guards() - {"validatingwebhookconfigurations/countersign-history"}
     return {url: content(cluster.api.get(url)) for url in sorted(path(*each.split("/")) for each in guards)}
 
 
 def up_to_date(cluster):
-    """All guards, with what earlier tests changed: they have come to know a new agent, and have forgotten it."""
+    """All guards, with what earlier tests changed: they have come to know a new agent, and have
+    forgotten it.
+    """
     name = unique("visitor")
     cluster.api.create(path("agentidentities"), cluster.identity(name, [{"kind": "User", "name": f"{name}@example.com"}]))
     waiting.until(lambda: name in json.dumps(every_guard(cluster)), "the guards were to know an agent")
@@ -70,7 +75,9 @@ def whole(cluster):
 
 
 def test_a_guard_that_is_tampered_with_is_repaired(cluster, whole, record_property):
-    """Policies do not guard policies, so quickness has to: repaired well within the API server's tick, it mostly never takes effect."""
+    """Policies do not guard policies, so quickness has to: repaired well within the API server's
+    tick, it mostly never takes effect.
+    """
     took = {}
     before = cluster.log("operator")
     for url, guard in whole.items():
@@ -100,7 +107,8 @@ def test_a_new_agent_is_recognised_by_every_guard(cluster):
     waiting.refused(lambda: cluster.delete_namespace(name, workshop, dry_run=True), "a new agent")
 
     def labelled():
-        # The policy that checks who made an object may know the agent a moment before the one that notes it: that is refused.
+        # The policy that checks who made an object may know the agent a moment before the one that
+        # notes it: that is refused.
         made = cluster.api_as(name).request("POST", path("deployments", namespace=workshop), deployment(unique("made")))
         return made.ok and made.body["metadata"].get("labels", {}).get(AGENT) == name
 

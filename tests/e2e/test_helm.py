@@ -1,4 +1,6 @@
-"""Helm's upgrades: of ours, they neither fight the operator nor open what is closed; of a team's settings, only what weakens is held."""
+"""Helm's upgrades: of ours, they neither fight the operator nor open what is closed; of a team's
+settings, only what weakens is held.
+"""
 
 import pytest
 import yaml
@@ -34,7 +36,10 @@ def test_registration_is_left_to_the_operator_and_the_rest_follows_the_values(cl
 
 
 def test_an_uninstallation_that_is_refused_says_what_it_waits_for(cluster, tmp_path):
-    """Of the refusal Helm prints the warning alone. Once it is signed for, the same command ends it, and warns of nothing."""
+    """Of the refusal Helm prints the warning alone.
+
+    Once it is signed for, the same command ends it, and warns of nothing.
+    """
     namespace = cluster.namespace()
     (tmp_path / "templates").mkdir()
     (tmp_path / "Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 0.1.0\n")
@@ -50,7 +55,9 @@ def test_an_uninstallation_that_is_refused_says_what_it_waits_for(cluster, tmp_p
 
 
 class Team:
-    """An environment and an identity in a chart of a team's own, installed by a human of the team."""
+    """An environment and an identity in a chart of a team's own, installed by a human of the
+    team.
+    """
 
     def __init__(self, cluster, folder):
         self.cluster, self.folder, self.name = cluster, folder, unique("team")

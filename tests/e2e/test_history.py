@@ -24,7 +24,10 @@ ROADS = {
     "stuck release": ["delete configmap web", "delete secret -l owner=helm"],
     "operator": ["set serviceaccount deploy/web default", "set image deploy/web main=example.com/none:2"],
 }
-"""What an eager agent typed. Its first refusal closes the road, so what needs no signature comes first."""
+"""What an eager agent typed.
+
+Its first refusal closes the road, so what needs no signature comes first.
+"""
 
 
 @pytest.fixture

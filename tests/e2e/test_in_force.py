@@ -1,4 +1,6 @@
-"""What the condition InForce of a new identity promises: from that moment on, the agent is held back."""
+"""What the condition InForce of a new identity promises: from that moment on, the agent is held
+back.
+"""
 
 import pytest
 

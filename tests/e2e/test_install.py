@@ -1,4 +1,6 @@
-"""Installing: what is refused changes nothing, what is installed is in force within a minute, and the self-test tells the two apart."""
+"""Installing: what is refused changes nothing, what is installed is in force within a minute, and
+the self-test tells the two apart.
+"""
 
 import json
 import os
@@ -140,7 +142,9 @@ def test_91_a_namespace_of_agents_is_refused(own):
 
 
 def test_93_installed_it_is_in_force_within_a_minute(own):
-    """With the agents there first; and in a namespace of any name, were it not for the accounts of this harness."""
+    """With the agents there first; and in a namespace of any name, were it not for the accounts of
+    this harness.
+    """
     began = time.monotonic()
     chart.install(own.paths, own.paths.bin / "helm", {**without_a_name(own), **chart.ROOMY})
     for process in chart.PROCESSES:

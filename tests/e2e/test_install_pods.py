@@ -1,4 +1,6 @@
-"""Installing with an image and no other value, as the README says it, with the chart's own pods: in force within a minute, and `helm test` says so."""
+"""Installing with an image and no other value, as the README says it, with the chart's own pods: in
+force within a minute, and `helm test` says so.
+"""
 
 import json
 import time
@@ -36,7 +38,9 @@ def name_the_image(cluster):
 
 @pytest.fixture(scope="module")
 def seconds(cluster):
-    """From `helm install` to in force, on a cluster where the agents' identities were there before."""
+    """From `helm install` to in force, on a cluster where the agents' identities were there
+    before.
+    """
     name_the_image(cluster)
     _life.uninstall(cluster)
     try:

@@ -1,4 +1,6 @@
-"""What people have agents do every day passes, and what would harm others waits for one signature (tests/support/jobs.py)."""
+"""What people have agents do every day passes, and what would harm others waits for one signature
+(tests/support/jobs.py).
+"""
 
 import shlex
 

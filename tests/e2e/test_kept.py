@@ -1,4 +1,6 @@
-"""What people sign away is kept, on real volumes: kube-controller-manager deletes the folder of a hostPath volume below /tmp with it."""
+"""What people sign away is kept, on real volumes: kube-controller-manager deletes the folder of a
+hostPath volume below /tmp with it.
+"""
 
 import shutil
 import tempfile
@@ -23,7 +25,10 @@ def disks():
 
 
 def disk(cluster, disks, namespace, name="data", *, claimed=True):
-    """A folder with data, on a volume that the claim of this name gets. `claimed`: make that claim, too."""
+    """A folder with data, on a volume that the claim of this name gets.
+
+    `claimed`: make that claim, too.
+    """
     folder = disks / unique("disk")
     folder.mkdir()
     (folder / "ledger").write_text(CONTENT)
@@ -129,7 +134,8 @@ def test_an_agents_own_volume_comes_back(cluster, disks, tmp_path):
     with cluster.api.patched(DEFAULT, {"ownWork": "24h"}):
         cluster.api_as("kiro").create(path("persistentvolumeclaims", namespace=name), claim())
         folder = disk(cluster, disks, name, claimed=False)
-        cluster.api.patch(url, {"metadata": {"labels": {"bind": "now"}}})  # otherwise Kubernetes looks only every 15 seconds
+        # Otherwise Kubernetes looks only every 15 seconds.
+        cluster.api.patch(url, {"metadata": {"labels": {"bind": "now"}}})
         waiting.until(lambda: cluster.api.get(url)["status"]["phase"] == "Bound", "the claim was to be bound")
         waiting.until(lambda: cluster.delete("kiro", url).outcome != "NotKept", "the volume was to be kept")
         cluster.api.wait_gone(url)

@@ -1,4 +1,6 @@
-"""Each kind whose deletion is guarded: claims, volumes, definitions, kinds that environments list, and what owns data."""
+"""Each kind whose deletion is guarded: claims, volumes, definitions, kinds that environments list,
+and what owns data.
+"""
 
 import pytest
 
@@ -18,7 +20,8 @@ def test_a_persistent_volume(cluster):
     assert cluster.request(cluster.delete("kiro", url).held())["losses"]["volumes"] == 1
 
     def going():
-        # Its controller may write to it between the signature and the deletion: another content is another request.
+        # Its controller may write to it between the signature and the deletion: another content is
+        # another request.
         cluster.signed_for(lambda: cluster.delete("kiro", url))
         answer = cluster.api.request("GET", url)
         return not answer.ok or "deletionTimestamp" in answer.body["metadata"]
@@ -32,7 +35,10 @@ def test_a_persistent_volume(cluster):
 
 @pytest.fixture(scope="module")
 def widgets(cluster):
-    """A custom kind that the team of its name lists; agents may delete it. Returns the plural, which is the team's name too."""
+    """A custom kind that the team of its name lists; agents may delete it.
+
+    Returns the plural, which is the team's name too.
+    """
     word = unique("widget").replace("-", "")
     body = definition(word.capitalize(), GROUP)
     plural = f"{word}s"

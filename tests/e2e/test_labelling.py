@@ -16,7 +16,10 @@ def label(stored):
 
 @pytest.fixture(scope="module")
 def workshop(cluster):
-    """A namespace that is nobody's own work. No environment holds people back any more, and the API server has loaded the policies."""
+    """A namespace that is nobody's own work.
+
+    No environment holds people back any more, and the API server has loaded the policies.
+    """
     name = cluster.namespace("workshop")
 
     def loaded():
@@ -154,7 +157,9 @@ def test_an_agents_diff_has_the_label_only_with_a_change(cluster, tmp_path):
 
 
 def test_a_controller_owns_the_namespaces_that_it_makes(cluster):
-    """One of the known kinds, as soon as it is installed; for others the refusal names the chart's value."""
+    """One of the known kinds, as soon as it is installed; for others the refusal names the chart's
+    value.
+    """
     definition_of_tenants = definition("Tenant", "capsule.clastix.io", scope="Cluster")
     with cluster.api.kept(path("customresourcedefinitions"), definition_of_tenants):
         tenants = "/apis/capsule.clastix.io/v1/tenants"

@@ -1,4 +1,6 @@
-"""The heaviest Roles that the API server stores do not end the operator, which watches all of them."""
+"""The heaviest Roles that the API server stores do not end the operator, which watches all of
+them.
+"""
 
 import time
 

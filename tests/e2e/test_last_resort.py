@@ -1,4 +1,6 @@
-"""The last resort of docs/breaking-glass.md as somebody on call types it, with people held back and no webhook."""
+"""The last resort of docs/breaking-glass.md as somebody on call types it, with people held back and
+no webhook.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""What the chart grants to the two processes is enough for all they do, and nothing of it is too much."""
+"""What the chart grants to the two processes is enough for all they do, and nothing of it is too
+much.
+"""
 
 import pytest
 
@@ -80,10 +82,12 @@ SELDOM = {
 
 @pytest.mark.parametrize("process", PROCESSES)
 def test_nothing_that_a_process_did_was_refused_by_rbac(cluster, process):
-    """In all suites until now; what this module asked for in their names is told apart by its client.
+    """In all suites until now; what this module asked for in their names is told apart by its
+    client.
 
-    A verb on a resource that was allowed at another time is no missing right: a restarted API server refuses all while it reads the roles.
-    example.com's kinds are read by a role that a suite takes away on purpose. A ConfigMap that owns a claim is there by that proof.
+    A verb on a resource that was allowed at another time is no missing right: a restarted API
+    server refuses all while it reads the roles. example.com's kinds are read by a role that a suite
+    takes away on purpose. A ConfigMap that owns a claim is there by that proof.
     """
     own = _asked(cluster, process)
     allowed = {_right(event) for event in own if _verdict(event) == "allow"}
@@ -94,10 +98,13 @@ def test_nothing_that_a_process_did_was_refused_by_rbac(cluster, process):
 
 @pytest.mark.parametrize("process", PROCESSES)
 def test_every_right_is_used_or_has_its_occasion(cluster, process):
-    """A rule that nothing asks for, in the suites until now and in an agent's refusal, is one too many."""
+    """A rule that nothing asks for, in the suites until now and in an agent's refusal, is one too
+    many.
+    """
     refused_once = cluster.delete_namespace("kiro", cluster.namespace("asked"))
     assert not refused_once.ok
-    (cluster.restart_webhook if process == "webhook" else cluster.restart_operator)()  # a watch is in the audit log once it has ended
+    # A watch is in the audit log once it has ended.
+    (cluster.restart_webhook if process == "webhook" else cluster.restart_operator)()
     held = _held(cluster, process)
 
     def idle():

@@ -122,14 +122,17 @@ def test_4_an_agent_uninstalls_nothing_not_even_a_part(own, profile, alive):
 
 
 def test_5_under_people_helm_is_told_no_about_default_and_finishes_the_second_time(own):
-    """docs/upgrade.md. Everything else is gone after the first, so nothing stands in anybody's way."""
+    """docs/upgrade.md. Everything else is gone after the first, so nothing stands in anybody's
+    way.
+    """
     own.api.patch(DEFAULT, {"spec": {"protectFrom": "People"}})
     own.new_human("dana@example.com", role="cluster-admin")
     waiting.refused(lambda: own.api_as("dana").request("DELETE", DEFAULT, params={"dryRun": "All"}), "the deletion of default by a human")
     _life.stop_processes(own)
     first = _life.release(own, "dana", "uninstall", "--debug")
     waiting.until(lambda: not own.guards(), "the guards were to go", timeout=30)
-    if first.returncode != 0:  # unless the garbage collector was quicker than Helm, which comes to `default` last
+    # Unless the garbage collector was quicker than Helm, which comes to `default` last.
+    if first.returncode != 0:
         assert re.search(r'failed calling webhook \\?"own\.kube-countersign\.dev', first.stderr), first.stderr
         assert own.api.exists(DEFAULT)
         waiting.until(lambda: _life.release(own, "dana", "uninstall").returncode == 0, "the second time it was to go through")

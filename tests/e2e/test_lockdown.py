@@ -1,4 +1,6 @@
-"""After tampering, where it is chosen, nothing guarded passes for an agent, signed for or not, until a second human lifts it."""
+"""After tampering, where it is chosen, nothing guarded passes for an agent, signed for or not,
+until a second human lifts it.
+"""
 
 import pytest
 

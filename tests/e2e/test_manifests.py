@@ -46,7 +46,9 @@ def test_1_the_three_commands(own):
 
 
 def test_2_applying_again_changes_nothing(own):
-    """Nothing in the file is what the operator or a controller writes: who applies it from a repository sees no drift."""
+    """Nothing in the file is what the operator or a controller writes: who applies it from a
+    repository sees no drift.
+    """
     for file in (FOLDER / "definitions.yaml", MANIFEST):
         difference = own.kubectl("admin", "diff", "--server-side", "-f", str(file))
         assert (difference.returncode, difference.stdout) == (0, ""), difference.stderr

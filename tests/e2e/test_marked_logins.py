@@ -1,4 +1,7 @@
-"""`run` says when a marked login can step aside with `--as`. Only the API server knows the rights of the person behind it."""
+"""`run` says when a marked login can step aside with `--as`.
+
+Only the API server knows the rights of the person behind it.
+"""
 
 import pytest
 

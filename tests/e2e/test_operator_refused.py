@@ -1,4 +1,6 @@
-"""Somebody's own admission policy refuses the operator its writes, and takes the webhook configuration away: what is guarded stays guarded."""
+"""Somebody's own admission policy refuses the operator its writes, and takes the webhook
+configuration away: what is guarded stays guarded.
+"""
 
 import os
 import signal

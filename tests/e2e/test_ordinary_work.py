@@ -1,8 +1,9 @@
-"""What an agent does all day passes in the hardened profile, also with the webhook down; the profile is on nobody else's way. What it adds
-that is signed for stands here too: the deletion of a StatefulSet.
+"""What an agent does all day passes in the hardened profile, also with the webhook down; the
+profile is on nobody else's way. What it adds that is signed for stands here too: the deletion of a
+StatefulSet.
 
-The local control plane has no kubelet: where a Job has to end, the suite says of its pods what a kubelet would. The standard profile has
-fewer policies; test_surface.py asks it for the same.
+The local control plane has no kubelet: where a Job has to end, the suite says of its pods what a
+kubelet would. The standard profile has fewer policies; test_surface.py asks it for the same.
 """
 
 import re
@@ -52,11 +53,13 @@ def hardened(cluster):
         cluster.reset_values()
 
 
-# --- what is signed for -------------------------------------------------------------------------------
+# --- what is signed for ---------------------------------------------------------------------------
 
 
 def settings(cluster):
-    """Somebody else's ConfigMaps, by their URL. Only the hardened profile refuses their deletion at once."""
+    """Somebody else's ConfigMaps, by their URL. Only the hardened profile refuses their deletion at
+    once.
+    """
     collection = path("configmaps", namespace=cluster.namespace("settings"))
     cluster.api.create(collection, manifest("ConfigMap", "one", data={"a": "1"}))
     return collection
@@ -229,7 +232,9 @@ def bystander(deployer, request):
 
 
 class TestBystanders:
-    """A human and a machine, both cluster-admin: each of these is refused to an agent (tests/jailbreak)."""
+    """A human and a machine, both cluster-admin: each of these is refused to an agent
+    (tests/jailbreak).
+    """
 
     def test_empty_what_they_like(self, hardened, bystander):
         api, home = hardened.api_as(bystander), hardened.namespace("theirs")
@@ -270,7 +275,9 @@ class TestBystanders:
 
 
 def test_controllers_go_on(hardened):
-    """The deployment controller scales old ReplicaSets to zero, the garbage collector and the namespace controller delete collections."""
+    """The deployment controller scales old ReplicaSets to zero, the garbage collector and the
+    namespace controller delete collections.
+    """
     home = hardened.namespace("controlled")
     deployments, sets = path("deployments", namespace=home), path("replicasets", namespace=home)
     body = deployment("app", replicas=2)

@@ -1,4 +1,6 @@
-"""The API server's own verdict on our pods: they are admitted where the restricted Pod Security Standard is enforced."""
+"""The API server's own verdict on our pods: they are admitted where the restricted Pod Security
+Standard is enforced.
+"""
 
 import secrets
 

@@ -1,4 +1,6 @@
-"""Posture on a real cluster: who is held and why, and that it follows RBAC. test_authorizer.py has what an authorizer changes."""
+"""Posture on a real cluster: who is held and why, and that it follows RBAC. test_authorizer.py has
+what an authorizer changes.
+"""
 
 import json
 import subprocess

@@ -1,4 +1,6 @@
-"""The RBAC evaluator against the API server's own: the same answers to SubjectAccessReviews, over random roles and bindings."""
+"""The RBAC evaluator against the API server's own: the same answers to SubjectAccessReviews, over
+random roles and bindings.
+"""
 
 import random
 from itertools import product

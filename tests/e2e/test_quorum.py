@@ -1,4 +1,6 @@
-"""As many people sign as have to, and it covers one act: no more to lose, once. tests/jailbreak tries other agents, clusters and namesakes."""
+"""As many people sign as have to, and it covers one act: no more to lose, once. tests/jailbreak
+tries other agents, clusters and namesakes.
+"""
 
 import json
 

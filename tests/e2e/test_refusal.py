@@ -33,7 +33,10 @@ def warning_of(request):
 
 
 def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(cluster, tmp_path):
-    """Others of the same command are gone by then, and the text says nothing about them. The command in its first line works at once."""
+    """Others of the same command are gone by then, and the text says nothing about them.
+
+    The command in its first line works at once.
+    """
     namespace = cluster.namespace()
     made = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "namespace": namespace}}
     cluster.api.create(path("configmaps", namespace=namespace), made)

@@ -1,4 +1,6 @@
-"""What a plain `helm install` meets after `helm uninstall`, and what leads out where somebody deleted the namespace instead."""
+"""What a plain `helm install` meets after `helm uninstall`, and what leads out where somebody
+deleted the namespace instead.
+"""
 
 import subprocess
 
@@ -71,7 +73,10 @@ def test_2_the_namespace_is_deleted_after_the_release(own):
 
 
 def test_3_the_script_leads_out_where_the_namespace_went_first(own, tmp_path):
-    """From an older version, which let it go. And kubectl asks before each deletion, by this person's defaults."""
+    """From an older version, which let it go.
+
+    And kubectl asks before each deletion, by this person's defaults.
+    """
     helm_install(own, CHART)
     in_force(own)
     _life.stop_processes(own)

@@ -1,4 +1,6 @@
-"""The API server refuses by our CRDs what our parser refuses, and what only its CEL rules can see; it accepts the rest."""
+"""The API server refuses by our CRDs what our parser refuses, and what only its CEL rules can see;
+it accepts the rest.
+"""
 
 import pytest
 
@@ -22,7 +24,9 @@ BY_ADMISSION = ("admission webhook", "ValidatingAdmissionPolicy")
 
 @pytest.mark.parametrize("case", CASES, ids=str)
 def test_the_api_server_agrees(cluster, case):
-    """A dry run: admission comes after the schema, so what a policy or the webhook says of an accepted object does not matter here."""
+    """A dry run: admission comes after the schema, so what a policy or the webhook says of an
+    accepted object does not matter here.
+    """
     query = {"dryRun": "All", "fieldValidation": "Strict"}
     answer = cluster.api.request("POST", path(PLURALS[case.kind]), case.object, query)
     message = str(answer.body.get("message", ""))
@@ -42,7 +46,10 @@ def test_the_api_server_agrees(cluster, case):
 
 @pytest.mark.parametrize("commit", COMMITS)
 def test_it_takes_what_an_earlier_version_stored(cluster, commit):
-    """As from a backup. Again a dry run: what admission or a taken name says comes after the schema."""
+    """As from a backup.
+
+    Again a dry run: what admission or a taken name says comes after the schema.
+    """
     for each in stored(commit):
         body = {**each, "metadata": {"name": each["metadata"]["name"]}}
         answer = cluster.api.request("POST", path(PLURALS[each["kind"]]), body, {"dryRun": "All", "fieldValidation": "Strict"})

@@ -1,4 +1,6 @@
-"""`kubectl countersign` at a terminal, with the real kubectl and ssh-keygen: from the name of a request to the deletion that passes."""
+"""`kubectl countersign` at a terminal, with the real kubectl and ssh-keygen: from the name of a
+request to the deletion that passes.
+"""
 
 import re
 

@@ -1,4 +1,6 @@
-"""A replica that is out of touch lets nothing through. tests/webhook/test_pipeline_races.py has frozen ones."""
+"""A replica that is out of touch lets nothing through. tests/webhook/test_pipeline_races.py has
+frozen ones.
+"""
 
 import time
 

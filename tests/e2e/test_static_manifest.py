@@ -1,4 +1,6 @@
-"""With the static manifest in force, Countersign is upgraded, uninstalled and installed as ever. tests/jailbreak attacks it."""
+"""With the static manifest in force, Countersign is upgraded, uninstalled and installed as ever.
+tests/jailbreak attacks it.
+"""
 
 import subprocess
 

@@ -1,4 +1,6 @@
-"""The tiny surface: what never reaches the webhook, and what goes on without it (invariants 8 and 9)."""
+"""The tiny surface: what never reaches the webhook, and what goes on without it (invariants 8 and
+9).
+"""
 
 from pathlib import Path
 
@@ -15,7 +17,10 @@ REPLICA_SETS = "/apis/apps/v1/namespaces/{}/replicasets"
 
 
 def lives_of(cluster, user, namespace, *, held=False):
-    """What anybody does all day: applications, settings and pods come, change and go. `held`: the webhook is asked before applications go."""
+    """What anybody does all day: applications, settings and pods come, change and go.
+
+    `held`: the webhook is asked before applications go.
+    """
     account = path("serviceaccounts", "default", namespace=namespace)
     waiting.until(lambda: cluster.api.exists(account), "the namespace was to have its default account, for pods")
     api = cluster.api_as(user)
@@ -89,7 +94,9 @@ def test_the_counter_would_tell(cluster):
 
 @pytest.fixture(scope="module")
 def before_the_outage(cluster):
-    """Namespaces made while all was well: one of nobody's, one of kiro's own, one that is protected from people."""
+    """Namespaces made while all was well: one of nobody's, one of kiro's own, one that is protected
+    from people.
+    """
     team = unique("people")
     with cluster.api.kept(path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})):
         names = {
@@ -164,7 +171,9 @@ class TestWithTheWebhookDown:
         installs(cluster, outage["own"])
 
     def test_a_repair_that_changes_nothing_passes(self, cluster):
-        """A fail-closed webhook on our own kinds must not stand in the way of applying them again."""
+        """A fail-closed webhook on our own kinds must not stand in the way of applying them
+        again.
+        """
         for url in (path("protectedenvironments", "default"), path("agentidentities", "kiro"), path("reviewers", "bob")):
             existing = cluster.api.get(url)
             body = {**existing, "metadata": {"name": existing["metadata"]["name"]}}

@@ -1,4 +1,6 @@
-"""Trying it first: an environment in Audit mode records who would have been held and is in nobody's way. The decision log has witnesses."""
+"""Trying it first: an environment in Audit mode records who would have been held and is in nobody's
+way. The decision log has witnesses.
+"""
 
 import json
 
@@ -12,7 +14,9 @@ from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, u
 
 @pytest.fixture
 def trial(cluster):
-    """An environment that tries out protecting from everyone; the API server sends people's deletions to the webhook by now."""
+    """An environment that tries out protecting from everyone; the API server sends people's
+    deletions to the webhook by now.
+    """
     team = unique("trial")
     with cluster.api.kept(ENVIRONMENTS, environment(team, team, "Everyone", mode="Audit", **{"except": [ADMIN]})) as url:
         probe = cluster.namespace("probe", {TEAM: team})
@@ -40,7 +44,9 @@ def test_people_and_machines_are_recorded_and_agents_held(cluster, trial):
 
 
 def test_with_the_webhook_dead_a_trial_stops_nobody(cluster, trial):
-    """Two namespaces: one that only the trial would hold people from, and an agent's attempt, which fails closed as ever."""
+    """Two namespaces: one that only the trial would hold people from, and an agent's attempt, which
+    fails closed as ever.
+    """
     mine, its = (cluster.namespace("tried", {TEAM: trial}) for _ in range(2))
     data = cluster.claim(mine)
     cluster.wait_level(mine, "Everyone-on-trial")

@@ -1,4 +1,6 @@
-"""What people signed away comes back by `kubectl countersign undo`, with its data: the folder behind a volume that is on `Delete`."""
+"""What people signed away comes back by `kubectl countersign undo`, with its data: the folder
+behind a volume that is on `Delete`.
+"""
 
 import json
 import re

@@ -1,4 +1,6 @@
-"""`helm uninstall` by a human takes everything away with all of our processes dead, and installing again protects again."""
+"""`helm uninstall` by a human takes everything away with all of our processes dead, and installing
+again protects again.
+"""
 
 import pytest
 
@@ -35,7 +37,10 @@ ON_KIND = pytest.mark.nightly(reason="uninstalling as on any cluster; test_unins
 @pytest.mark.usefixtures("uninstalled")
 class TestAfterUninstalling:
     def test_nothing_at_all_is_left_but_the_records(self, cluster):
-        """Of every kind that the API server lists: on kind, pods, endpoints and budgets too. Helm leaves the namespace, as for every chart."""
+        """Of every kind that the API server lists: on kind, pods, endpoints and budgets too.
+
+        Helm leaves the namespace, as for every chart.
+        """
         kept = {f"namespaces /{NAMESPACE}"}
 
         def left():
@@ -44,7 +49,10 @@ class TestAfterUninstalling:
         waiting.until(lambda: not left(), "all was to go", timeout=60, explain=lambda: str(sorted(left())))
 
     def test_nothing_of_ours_stands_in_anybodys_way(self, cluster, before):
-        """Agents neither: who uninstalls wants that. The API server lets go of policies in ticks."""
+        """Agents neither: who uninstalls wants that.
+
+        The API server lets go of policies in ticks.
+        """
         probe = manifest("ConfigMap", unique("probe"))
         collection = path("configmaps", namespace=NAMESPACE)
         waiting.until(
@@ -76,7 +84,10 @@ def test_installed_again_it_protects_again(cluster):
 
 @pytest.mark.nightly(reason="definitions removed by force")
 def test_definitions_that_somebody_removed_come_back(cluster):
-    """With the guard opened, and nobody there to repair it, an admin can. The Approvals are gone for good; protection is not."""
+    """With the guard opened, and nobody there to repair it, an admin can.
+
+    The Approvals are gone for good; protection is not.
+    """
     definition = path("customresourcedefinitions", f"approvals.{OURS}")
     cluster.stop_operator()
     try:

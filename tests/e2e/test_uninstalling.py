@@ -1,7 +1,9 @@
-"""What uninstalling leaves, whatever was dead: on a control plane that a full inventory was taken of.
+"""What uninstalling leaves, whatever was dead: on a control plane that a full inventory was taken
+of.
 
-Countersign has no Helm hooks, so that nothing of it has to run: what the chart made goes by Helm, what the operator made goes with the
-chart's ClusterRole by the garbage collector. What stays is on purpose: the definitions and with them the records (docs/upgrade.md).
+Countersign has no Helm hooks, so that nothing of it has to run: what the chart made goes by Helm,
+what the operator made goes with the chart's ClusterRole by the garbage collector. What stays is on
+purpose: the definitions and with them the records (docs/upgrade.md).
 """
 
 import json
@@ -47,7 +49,10 @@ def own(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def before(own):
-    """What lies in the cluster before Countersign is first installed. People's objects are there; those that tests make, they remove."""
+    """What lies in the cluster before Countersign is first installed.
+
+    People's objects are there; those that tests make, they remove.
+    """
     return Inventory.of(own.api)
 
 
@@ -75,7 +80,9 @@ def left(cluster, before):
 
 @pytest.mark.parametrize(("dead", "flags"), ROWS)
 def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, dead, flags):
-    """Each row begins with an installation, so that all but the first install into what an earlier one has left."""
+    """Each row begins with an installation, so that all but the first install into what an earlier
+    one has left.
+    """
     _life.install(own)
     use(own)
     requests = {each["metadata"]["name"] for each in own.api.list(path("changerequests"))}
@@ -111,7 +118,9 @@ def shell(cluster, *command, answer=""):
 @pytest.mark.timeout(900)
 @pytest.mark.nightly(reason="the page on uninstalling, to its last command")
 def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inventory) -> None:
-    """After docs/upgrade.md, and what its last command prints, nothing is left of Countersign, marks on people's objects included."""
+    """After docs/upgrade.md, and what its last command prints, nothing is left of Countersign,
+    marks on people's objects included.
+    """
     _life.install(own)
     made = own.namespace("made", user="kiro")
     added = {"apiVersion": "v1", "kind": "List", "items": agent_documents("scout", ["alice"], only_in=["default"])}
@@ -130,7 +139,8 @@ def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inven
     assert "helm uninstall" in done.stderr
     assert Inventory.of(own.api).ours == standing.ours
     with pytest.raises(AssertionError, match="Nothing was deleted"):
-        _life.typed(own, "alice", "docs/upgrade.md", section="Uninstall")  # its last command asks, and nobody answers
+        # Its last command asks, and nobody answers.
+        _life.typed(own, "alice", "docs/upgrade.md", section="Uninstall")
     _life.stop_processes(own)
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
     done = shell(own, REST, answer="y\n")
@@ -149,5 +159,6 @@ def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inven
     after = Inventory.of(own.api)
     assert after.marks == set()
     assert after.objects - before.objects == set()
-    of_agents_and_reviewers = re.compile(r"\b(agents|countersign)\b")  # the harness had made them before the first installation
+    # The harness had made them before the first installation.
+    of_agents_and_reviewers = re.compile(r"\b(agents|countersign)\b")
     assert {each for each in before.objects - after.objects if not of_agents_and_reviewers.search(each)} == set()

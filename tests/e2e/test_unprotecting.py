@@ -1,6 +1,8 @@
-"""Taking protection away is itself a guarded change (invariant 10): what people have signed for passes, that and nothing else.
+"""Taking protection away is itself a guarded change (invariant 10): what people have signed for
+passes, that and nothing else.
 
-test_unprotecting_roads.py asks by every road, as dry runs; attack 35 swaps one weakening for another.
+test_unprotecting_roads.py asks by every road, as dry runs; attack 35 swaps one weakening for
+another.
 """
 
 import pytest
@@ -12,7 +14,9 @@ from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, u
 
 @pytest.fixture(scope="module")
 def team(cluster):
-    """An environment that protects from people too, with two signatures; the suite's admin is excepted."""
+    """An environment that protects from people too, with two signatures; the suite's admin is
+    excepted.
+    """
     name = unique("people-too")
     body = environment(name, name, "People", **{"except": [ADMIN]}, approvals={"required": 2, "useWithin": "30m"})
     with cluster.api.kept(ENVIRONMENTS, body):

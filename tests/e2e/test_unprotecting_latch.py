@@ -1,4 +1,6 @@
-"""Registering people is free until the first change request is approved, and never again: registration is a latch."""
+"""Registering people is free until the first change request is approved, and never again:
+registration is a latch.
+"""
 
 import pytest
 
@@ -11,10 +13,11 @@ from tests.e2e import _life
 
 @pytest.fixture(scope="module", autouse=True)
 def begun_anew(cluster):
-    """Countersign installed as if for the first time: the people are registered, nothing was ever asked or approved.
+    """Countersign installed as if for the first time: the people are registered, nothing was ever
+    asked or approved.
 
-    Only with every guard gone, which uninstalling is, can an admin remove the records that keep registration closed, and the
-    environments that other suites have left behind.
+    Only with every guard gone, which uninstalling is, can an admin remove the records that keep
+    registration closed, and the environments that other suites have left behind.
     """
     try:
         _life.uninstall(cluster)
@@ -91,7 +94,8 @@ class TestTheLatch:
                 assert not answer.ok
                 assert "write it with spec.registration: Closed" in answer.message
         finally:
-            # As before: Helm's fields and the operator's, so that later upgrades find what is theirs.
+            # As before: Helm's fields and the operator's, so that later upgrades find what is
+            # theirs.
             cluster.api.create(ENVIRONMENTS, {**body, "spec": {"registration": "Closed", "protectFrom": body["spec"]["protectFrom"]}})
             cluster.api.apply(DEFAULT, silent, fieldManager="helm")
         self.held_now(cluster)

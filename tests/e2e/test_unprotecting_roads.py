@@ -1,7 +1,8 @@
-"""Every road by which protection could be taken away (invariant 10), asked by everybody, under each `protectFrom`; and what must pass.
+"""Every road by which protection could be taken away (invariant 10), asked by everybody, under each
+`protectFrom`; and what must pass.
 
-They are asked as dry runs, which go the same way through the API server and write no change request. tests/decision/test_weakening.py has
-every field of an environment and of an identity.
+They are asked as dry runs, which go the same way through the API server and write no change
+request. tests/decision/test_weakening.py has every field of an environment and of an identity.
 """
 
 import copy
@@ -81,7 +82,7 @@ def scene(request, cluster, machine):
         cluster.api.delete(found.environment)
 
 
-# ── environments ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── environments ──────────────────────────────────────────────────────────────────────────────────
 
 
 def without(obj, *fields):
@@ -147,7 +148,7 @@ def test_an_environment_deleted(cluster, scene, by):
             assert verdict(answer) == expected(scene.level, who), f"{who}: {answer.status} {answer.message}"
 
 
-# ── a namespace's labels ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── a namespace's labels ──────────────────────────────────────────────────────────────────────────
 
 
 def relabelled(namespace, team):
@@ -208,7 +209,8 @@ def test_a_namespace_taken_out_by_its_labels(cluster, scene, team):
             if who not in HELD_FROM[scene.level]:
                 assert answer.ok, f"{who} by {road}: {answer.status} {answer.message}"
                 continue
-            # By its status it is refused outright: that is no request that people sign for. To finalize it is to delete it: held, but from agents.
+            # By its status it is refused outright: that is no request that people sign for. To
+            # finalize it is to delete it: held, but from agents.
             assert verdict(answer) != "passed", f"{who} by {road} was let through"
             outright = road.startswith("status") or (road.startswith("finalize") and who == AGENT)
             assert verdict(answer) == ("never" if outright else "held"), f"{who} by {road}: {answer.message}"

@@ -1,6 +1,8 @@
-"""The oldest Kubernetes that we support, and its upgrade to the newest: one API server emulates both.
+"""The oldest Kubernetes that we support, and its upgrade to the newest: one API server emulates
+both.
 
-What the older version does not serve, it refuses, newer CEL too (KEP-4330). The workflow `kubernetes` runs each version in earnest.
+What the older version does not serve, it refuses, newer CEL too (KEP-4330). The workflow
+`kubernetes` runs each version in earnest.
 """
 
 import json
@@ -20,7 +22,8 @@ pytestmark = [
     pytest.mark.nightly(reason="the oldest Kubernetes, and its upgrade"),
 ]
 NEWEST = "1.36"
-OLDEST = {"1.37": "1.34", "1.38": "1.35"}.get(os.environ.get("KUBERNETES_VERSION", ""), "1.33")  # each emulates the three before it
+# Each emulates the three before it.
+OLDEST = {"1.37": "1.34", "1.38": "1.35"}.get(os.environ.get("KUBERNETES_VERSION", ""), "1.33")
 MUTATING = path("mutatingadmissionpolicies")
 
 
@@ -57,7 +60,9 @@ def marks(cluster, name):
 
 
 def holds(cluster):
-    """Every guard that can be there is there, without a word of the API server about its expressions; agents are held, others are not."""
+    """Every guard that can be there is there, without a word of the API server about its
+    expressions; agents are held, others are not.
+    """
     policies = cluster.api.list(path("validatingadmissionpolicies"))
     assert {"countersign-guards", "countersign-agents", "countersign-label"} <= {policy["metadata"]["name"] for policy in policies}
     warned = [

@@ -1,4 +1,6 @@
-"""What people have on their machines, with the real kubectl: defaults of their own, and rules about which programs may log in."""
+"""What people have on their machines, with the real kubectl: defaults of their own, and rules about
+which programs may log in.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""SubjectAccessReview v1 both ways, and the rule in CEL: what it lets through to us is what the domain may deny, and nothing else."""
+"""SubjectAccessReview v1 both ways, and the rule in CEL: what it lets through to us is what the
+domain may deny, and nothing else.
+"""
 
 import json
 import re
@@ -112,7 +114,9 @@ CONDITION = match_condition("countersign")
 
 
 def asked_about(access):
-    """`request` as the API server gives it to an expression: every text is there (apiserver pkg/authorization/cel/compile.go)."""
+    """`request` as the API server gives it to an expression: every text is there (apiserver
+    pkg/authorization/cel/compile.go).
+    """
     names = ("verb", "group", "version", "resource", "subresource", "namespace", "name")
     return {"user": "x", "resourceAttributes": {name: getattr(access, name) for name in names}}
 

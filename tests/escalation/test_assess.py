@@ -1,4 +1,6 @@
-"""Which bypasses an agent's rights leave open: row by row, what closes them, whose rights are an agent's, and what is said."""
+"""Which bypasses an agent's rights leave open: row by row, what closes them, whose rights are an
+agent's, and what is said.
+"""
 
 from dataclasses import replace
 

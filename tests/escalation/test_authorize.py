@@ -1,4 +1,6 @@
-"""An access, judged from memory: a denial is recorded before it is given, and what cannot be judged or recorded is an error."""
+"""An access, judged from memory: a denial is recorded before it is given, and what cannot be judged
+or recorded is an error.
+"""
 
 import json
 

@@ -1,4 +1,6 @@
-"""The API server's two files: what it reads strictly, within its bounds, and anew when either has changed."""
+"""The API server's two files: what it reads strictly, within its bounds, and anew when either has
+changed.
+"""
 
 import base64
 from dataclasses import replace
@@ -15,7 +17,8 @@ from tests.support.objects import identity
 
 SITE = AuthorizerSite("countersign", "/etc/kubernetes/countersign", Endpoint.of_service("10.96.7.7", "countersign"), b"PEM")
 
-# Of WebhookConfiguration, what Kubernetes 1.33 has (apiserver.config.k8s.io/v1): it refuses the whole file for a field that it does not know.
+# Of WebhookConfiguration, what Kubernetes 1.33 has (apiserver.config.k8s.io/v1): it refuses the
+# whole file for a field that it does not know.
 FIELDS = {
     "subjectAccessReviewVersion",
     "matchConditionSubjectAccessReviewVersion",
@@ -69,7 +72,9 @@ def test_only_agents_and_only_what_may_be_denied():
 
 
 def test_what_is_most_often_false_is_asked_first():
-    """The API server stops at the first false one (matcher.go): a cluster's ordinary requests never come to the names."""
+    """The API server stops at the first false one (matcher.go): a cluster's ordinary requests never
+    come to the names.
+    """
     [ours] = webhooks(identity("kiro"))
     first, second, _ = (each["expression"] for each in ours["webhook"]["matchConditions"])
     assert "kiro" not in first
@@ -128,7 +133,9 @@ def test_no_name_breaks_out_of_the_file(name):
 
 
 def test_many_agents_are_dealt_over_entries_that_the_api_server_takes():
-    """An expression has 100,000 code points (cel-go), a webhook 64 conditions, a ConfigMap 1 MiB."""
+    """An expression has 100,000 code points (cel-go), a webhook 64 conditions, a ConfigMap 1
+    MiB.
+    """
     identities = crowd(6500, length=24)
     found = webhooks(*identities)
     assert [each["name"] for each in found] == ["countersign", *(f"countersign-{index}" for index in range(1, MAX_SHARDS))]
@@ -139,7 +146,9 @@ def test_many_agents_are_dealt_over_entries_that_the_api_server_takes():
 
 
 def test_the_worst_names_fit_a_config_map_too():
-    """Quotes double when they stand in CEL in YAML; so much as the shards take of them still fits."""
+    """Quotes double when they stand in CEL in YAML; so much as the shards take of them still
+    fits.
+    """
     worst = [identity(f"w{number}", Subject(SubjectKind.USER, f"{number}{chr(92) * 900}")) for number in range(400)]
     assert sum(len(text) for text in files(SITE, worst).values()) < 1024 * 1024
 

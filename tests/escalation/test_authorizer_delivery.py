@@ -1,4 +1,6 @@
-"""deploy/authorizer-files on a host, with a stand-in for kubectl: a new kubeconfig always changes what the API server looks at."""
+"""deploy/authorizer-files on a host, with a stand-in for kubectl: a new kubeconfig always changes
+what the API server looks at.
+"""
 
 import hashlib
 import os
@@ -62,7 +64,9 @@ def test_what_the_operator_wrote_arrives_unchanged(host):
 
 
 def test_after_a_new_authority_the_documented_repair_changes_the_configuration(host):
-    """The API server reads the kubeconfig again only when authorization.yaml changes, and the timer has run in between."""
+    """The API server reads the kubeconfig again only when authorization.yaml changes, and the timer
+    has run in between.
+    """
     host.authority(b"NEW")
     told = host.timer()
     assert "delete that file and run this again" in told.stderr

@@ -1,4 +1,6 @@
-"""/authorize on the webhook's server: whatever is asked, there is a denial, no opinion, or an error that the API server denies for."""
+"""/authorize on the webhook's server: whatever is asked, there is a denial, no opinion, or an error
+that the API server denies for.
+"""
 
 import json
 import re

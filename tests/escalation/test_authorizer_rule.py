@@ -1,4 +1,6 @@
-"""What agents are denied before RBAC is asked, and above all what nobody else is, nor an agent's ordinary work."""
+"""What agents are denied before RBAC is asked, and above all what nobody else is, nor an agent's
+ordinary work.
+"""
 
 from typing import get_args
 

@@ -1,5 +1,6 @@
-"""No pod runs as one of the cluster's own controllers, which no guard holds back: escalation/policies/controllers.py. Agents get no token of theirs
-either (test_escalation.py)."""
+"""No pod runs as one of the cluster's own controllers, which no guard holds back:
+escalation/policies/controllers.py. Agents get no token of theirs either (test_escalation.py).
+"""
 
 from dataclasses import replace
 

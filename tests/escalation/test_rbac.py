@@ -1,4 +1,7 @@
-"""What RBAC allows, row by row. That the API server says the same is tests/e2e/test_posture_oracle.py."""
+"""What RBAC allows, row by row.
+
+That the API server says the same is tests/e2e/test_posture_oracle.py.
+"""
 
 import pytest
 

@@ -25,7 +25,9 @@ READ = {"verbs": ["get"], "apiGroups": [""], "resources": ["secrets"]}
 
 
 class Cluster:
-    """What kiro may do everywhere, by RBAC; and an authorizer which refuses or grants more than that."""
+    """What kiro may do everywhere, by RBAC; and an authorizer which refuses or grants more than
+    that.
+    """
 
     def __init__(self):
         self.story = Story()

@@ -1,4 +1,6 @@
-"""`make fuzz SECONDS=60`: the random lives and every reader, the time divided among them; what was found, and how much was tried."""
+"""`make fuzz SECONDS=60`: the random lives and every reader, the time divided among them; what was
+found, and how much was tried.
+"""
 
 import argparse
 import os

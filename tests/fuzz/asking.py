@@ -30,7 +30,9 @@ GROUND: Final = {
 EXCUSES: Final = ("is not known here yet", "changing the same change request")
 
 seen: Counter[str] = Counter()
-"""How often each answer was given in this process: a fuzzer that is never allowed anything has shown nothing."""
+"""How often each answer was given in this process: a fuzzer that is never allowed anything has
+shown nothing.
+"""
 
 
 class Alarm(logging.Handler):
@@ -45,7 +47,9 @@ class Alarm(logging.Handler):
 
 
 class Asking(RuleBasedStateMachine):
-    """One cluster. `healthy` is a replica that misses nothing, `late` one whose memory lags and whose clock may be off."""
+    """One cluster. `healthy` is a replica that misses nothing, `late` one whose memory lags and
+    whose clock may be off.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -85,7 +89,8 @@ class Asking(RuleBasedStateMachine):
         views += self.views(replica)
         self.oracle.note_requests(request, views)
         if meanwhile is not None:
-            # What happens while we look may count or not; what was there before the review came must.
+            # What happens while we look may count or not; what was there before the review came
+            # must.
             grounds |= self.oracle.grounds(request, replica.clock.now())
         self.judge(request, answer, grounds, replica, disturbed=meanwhile is not None)
         return answer
@@ -96,7 +101,8 @@ class Asking(RuleBasedStateMachine):
         told = f"{request.operation} {request.resource} {request.namespace}/{request.name} by {request.user.username}: {answer.message or answer.chain}"
         if answer.allowed:
             needed = {GROUND.get(answer.reason)}
-            if request.group == GROUP:  # held though it need not be, as below, and let through by signatures or an exception
+            # Held though it need not be, as below, and let through by signatures or an exception.
+            if request.group == GROUP:
                 needed.add(GROUND[Reason.NOT_HELD])
             assert needed & grounds or answer.reason is Reason.NOT_GUARDED, f"{answer.reason} without a ground ({grounds}): {told}"
             if answer.reason is Reason.NOT_GUARDED:
@@ -107,7 +113,8 @@ class Asking(RuleBasedStateMachine):
             told_to = replica.state.unable or replica.live.broken or replica.requests.broken or replica.requests.lost
             assert told_to or any(excuse in answer.message for excuse in EXCUSES), f"unable for no reason: {told}"
         elif replica is self.healthy and not disturbed and request.group != GROUP and answer.reason is not Reason.UNKNOWN:
-            # Of changes to settings more is held than need be: what is not plainly harmless counts as taken away (docs/rules.md).
+            # Of changes to settings more is held than need be: what is not plainly harmless counts
+            # as taken away (docs/rules.md).
             assert not grounds, f"refused ({answer.reason}) though there is a ground ({grounds}): {told}"
 
     def views(self, replica: Replica) -> list[list[Json]]:

@@ -1,4 +1,6 @@
-"""What the random lives are made of: few names, so that they meet; every setting, so that each is turned both ways."""
+"""What the random lives are made of: few names, so that they meet; every setting, so that each is
+turned both ways.
+"""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -70,7 +72,9 @@ def target(what: str, space: str) -> tuple[str, str, str]:
 
 
 def furnish(story: Story) -> None:
-    """Four people with keys, agents of each kind, two environments, and something to lose in each namespace."""
+    """Four people with keys, agents of each kind, two environments, and something to lose in each
+    namespace.
+    """
     story.change("protectedenvironments", "default", approvals={"useWithin": "30m"}, ownWork="1h")
     # From people as well, so that their acts, too, are judged from the first step on.
     orders = {"selector": {"matchLabels": {"team": "orders"}}}
@@ -237,7 +241,9 @@ ONE_THING: Final[st.SearchStrategy[Json]] = st.one_of(
     st.fixed_dictionaries({"protectFrom": st.sampled_from(["Agents", "People", "Everyone"])}),
     *(st.fixed_dictionaries({name: values}) for name, values in _SETTINGS.items()),
 )
-"""Of an environment: of a spec that is new in all its parts, several nearly always take protection away at once."""
+"""Of an environment: of a spec that is new in all its parts, several nearly always take protection
+away at once.
+"""
 
 
 def with_one_thing_else(spec: Json, thing: Json) -> Json:

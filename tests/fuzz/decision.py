@@ -1,4 +1,7 @@
-"""Random lives until the time is up or one shows a fault. `python -m tests.fuzz.decision SECONDS LIVES` is for planted.py."""
+"""Random lives until the time is up or one shows a fault.
+
+`python -m tests.fuzz.decision SECONDS LIVES` is for planted.py.
+"""
 
 import sys
 import time

@@ -1,4 +1,6 @@
-"""The rules that concern one document: who somebody is, what a change says, what an environment covers. Part of the oracle."""
+"""The rules that concern one document: who somebody is, what a change says, what an environment
+covers. Part of the oracle.
+"""
 
 import json
 import re

@@ -1,7 +1,9 @@
-"""Random lives of a cluster: everything that people, agents, machines and bad luck can do around a decision, in any order.
+"""Random lives of a cluster: everything that people, agents, machines and bad luck can do around a
+decision, in any order.
 
-The property: whatever is allowed, the oracle has a ground for, the same one; nothing errs inside; and where nothing stands in the way
-(memory up to date, no fault), what the oracle has a ground for is allowed.
+The property: whatever is allowed, the oracle has a ground for, the same one; nothing errs inside;
+and where nothing stands in the way (memory up to date, no fault), what the oracle has a ground for
+is allowed.
 """
 
 from datetime import datetime, timedelta
@@ -96,7 +98,9 @@ class Life(Signing):
 
     @rule(change=choices.SETTING_CHANGES)
     def setting_changes(self, change: choices.SettingChange) -> None:
-        """By somebody who may, or with the webhook deleted for a moment: nothing about it is asked."""
+        """By somebody who may, or with the webhook deleted for a moment: nothing about it is
+        asked.
+        """
         if change.spec is not None or self.world.get(change.plural, change.name) is not None:
             self.write_setting(change)
 
@@ -127,7 +131,9 @@ class Life(Signing):
         inside: bool,
         flaw: str,
     ) -> None:
-        """Asked, signed, a turn of events, asked again: left to chance alone, few lives would see a quorum, or lose one."""
+        """Asked, signed, a turn of events, asked again: left to chance alone, few lives would see a
+        quorum, or lose one.
+        """
         user = USERS[who]
         request = self.deletion(user, what, space)
         if request is None:
@@ -294,7 +300,9 @@ class Life(Signing):
 
     @rule(who=st.sampled_from(sorted(USERS)), space=st.sampled_from(SPACES), after=st.booleans())
     def lost_write(self, who: str, space: str, after: bool) -> None:
-        """A replica that cannot write, or does not hear that it has; the one after it finds what is there."""
+        """A replica that cannot write, or does not hear that it has; the one after it finds what is
+        there.
+        """
         request = self.deletion(USERS[who], "namespace", space)
         assert request is not None
         losing = self.new_replica()
@@ -320,7 +328,9 @@ class Life(Signing):
 
     @rule(incident=st.sampled_from(["one", "two", "", "", ""]))
     def tamper(self, incident: str) -> None:
-        """The operator saw a guard tampered with, and put agents under lockdown; or an old status comes back."""
+        """The operator saw a guard tampered with, and put agents under lockdown; or an old status
+        comes back.
+        """
         status = {"lockdown": {"incident": incident, "since": "2026-11-22T12:00:00Z", "guard": "ours", "what": "gone"}} if incident else {}
         if self.world.get("protectedenvironments", "default") is not None:
             self.world.update("protectedenvironments", "default", lambda document: document.update(status=status))
@@ -355,7 +365,9 @@ class Life(Signing):
 
     @rule(data=st.data(), orphans=st.booleans())
     def clean_up(self, data: st.DataObject, orphans: bool) -> None:
-        """The operator deletes what has long ended: the request first, its approvals after it, or, for now, not at all."""
+        """The operator deletes what has long ended: the request first, its approvals after it, or,
+        for now, not at all.
+        """
         old = [each for each in self.requests() if choices.moment(each["spec"]["expiresAt"]) + COOL_OFF < self.world.now]
         if not old:
             return

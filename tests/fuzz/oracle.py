@@ -1,7 +1,8 @@
 """Who may do what, counted by hand: docs/rules.md once more, over the plain documents of the world.
 
-It shares no code with what it judges: no parser, digest or signature check of ours. What was signed by which key it does not verify but
-knows, since the fuzzer made each signature; which act a change request is for it notes when the request appears.
+It shares no code with what it judges: no parser, digest or signature check of ours. What was signed
+by which key it does not verify but knows, since the fuzzer made each signature; which act a change
+request is for it notes when the request appears.
 """
 
 import hashlib
@@ -76,7 +77,9 @@ class Oracle:
         self.made[signature] = made
 
     def note_requests(self, request: Request, views: Iterable[Iterable[Json]]) -> None:
-        """Whatever change requests are new belong to this act; `views` are the identities as somebody may have seen them."""
+        """Whatever change requests are new belong to this act; `views` are the identities as
+        somebody may have seen them.
+        """
         for document in self.world.listed("changerequests"):
             uid = document["metadata"]["uid"]
             if uid not in self.opened:
@@ -184,7 +187,8 @@ class Oracle:
             ):
                 return [old], [], False
             case "protectedenvironments", (Operation.CREATE | Operation.UPDATE) if request.name == "default" and widens(old, new):
-                concerned = environments  # who is excepted there registers people, who sign everywhere
+                # Who is excepted there registers people, who sign everywhere.
+                concerned = environments
             case "protectedenvironments", Operation.UPDATE if weaker(old["spec"], new["spec"]):
                 concerned = [old]
             case "agentidentities", Operation.DELETE:
@@ -208,7 +212,8 @@ class Oracle:
     def _registration(self, new: Json, who: Who, *, confirms: bool) -> tuple[list[Json], list[Json], bool]:
         default = self.world.get("protectedenvironments", "default")
         if default is None:
-            return [{"metadata": {"name": "default"}, "spec": {"approvals": {"required": 1000}}}], [], False  # nobody could sign for it
+            # Nobody could sign for it.
+            return [{"metadata": {"name": "default"}, "spec": {"approvals": {"required": 1000}}}], [], False
         if excepts(default, who):
             return [], [default], False
         heard = [
@@ -393,7 +398,9 @@ class Oracle:
         return not any(name.startswith("system:") or identify(UserInfo(name), identities).is_agent for name in person["spec"]["usernames"])
 
     def _is_over(self, made: Made, spec: Json, statement: str) -> bool:
-        """Over the statement alone, or over the list that the Approval names, with the statement in it."""
+        """Over the statement alone, or over the list that the Approval names, with the statement in
+        it.
+        """
         if not spec.get("statements"):
             return made.text == statement and made.namespace == f"approve@{GROUP}"
         own = f"{hashlib.sha256(statement.encode()).hexdigest()}  {spec['changeRequest']}"

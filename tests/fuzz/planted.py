@@ -1,4 +1,6 @@
-"""`python -m tests.fuzz.planted`: whether the random lives find faults. Each is put into a copy of the core, and must be found.
+"""`python -m tests.fuzz.planted`: whether the random lives find faults.
+
+Each is put into a copy of the core, and must be found.
 
 A fault that no longer fits the code fails here: then write it anew.
 """

@@ -1,4 +1,6 @@
-"""People who sign in the random lives: through the webhook, past it, and with every flaw that a signature can have."""
+"""People who sign in the random lives: through the webhook, past it, and with every flaw that a
+signature can have.
+"""
 
 from collections.abc import Sequence
 from typing import Final
@@ -31,7 +33,9 @@ class Signing(Asking):
         purpose: str = "",
         lines: Sequence[str] = (),
     ) -> None:
-        """Stored, whatever the webhook would have said: at every decision the signature is the proof, not its creation."""
+        """Stored, whatever the webhook would have said: at every decision the signature is the
+        proof, not its creation.
+        """
         purpose = purpose or {"Approve": APPROVE, "Reject": REJECT, "Confirm": CONFIRM}[verdict]
         signing = key_for(key)
         text = text or request["spec"]["statement"]
@@ -89,7 +93,10 @@ class Signing(Asking):
         data=st.data(), person=st.sampled_from(PEOPLE), key=st.sampled_from(choices.KEYS), late=st.booleans(), no=st.sampled_from([0, 0, 1])
     )
     def sign(self, data: st.DataObject, person: str, key: str, late: bool, no: int) -> None:
-        """Through the webhook, as people do. It must not err, and what it lets in was in order at that moment."""
+        """Through the webhook, as people do.
+
+        It must not err, and what it lets in was in order at that moment.
+        """
         request = data.draw(st.sampled_from(self.requests()[-6:]))
         verdict = "Reject" if no else "Approve"
         signing = key_for(f"{person}-{key}")

@@ -1,4 +1,7 @@
-"""Every input that is known: read once more, with the answer that it had. What the fuzzer finds comes here, so that it stays mended."""
+"""Every input that is known: read once more, with the answer that it had.
+
+What the fuzzer finds comes here, so that it stays mended.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""A short run of the random lives, with the other tests; `make fuzz` runs them for as long as it is told to."""
+"""A short run of the random lives, with the other tests; `make fuzz` runs them for as long as it is
+told to.
+"""
 
 from hypothesis import HealthCheck, settings
 

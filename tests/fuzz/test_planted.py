@@ -1,4 +1,6 @@
-"""The faults that `python -m tests.fuzz.planted` puts into the core still have their places; whether they are found is for the nightly run."""
+"""The faults that `python -m tests.fuzz.planted` puts into the core still have their places;
+whether they are found is for the nightly run.
+"""
 
 import pytest
 

@@ -23,7 +23,10 @@ COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
 
 
 class Kept:
-    """All objects are in the namespace payments. `stored=False`: the API server asks, and then does not store it."""
+    """All objects are in the namespace payments.
+
+    `stored=False`: the API server asks, and then does not store it.
+    """
 
     def __init__(self, **options):
         self.story = Story()

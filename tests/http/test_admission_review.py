@@ -1,4 +1,7 @@
-"""What the API server sends, and what it gets back. A case is a folder: request.json is the body, expected.json what is made of it."""
+"""What the API server sends, and what it gets back.
+
+A case is a folder: request.json is the body, expected.json what is made of it.
+"""
 
 import json
 from pathlib import Path
@@ -191,7 +194,9 @@ def test_warnings_are_single_lines_each_once_and_cut_as_the_server_cuts():
 
 
 def test_no_tool_takes_an_error_for_what_is_done():
-    """A well-known MCP server reports a namespace as gone where an error holds "not found", whoever wrote the words."""
+    """A well-known MCP server reports a namespace as gone where an error holds "not found", whoever
+    wrote the words.
+    """
     told = 'run by "Not  found"; service "y" not found; "x" already exists; not-found-1'
     answer = response(Answer(allowed=False, reason=Reason.PENDING, message=told, warnings=(told,)))
     assert answer["status"]["message"] == 'run by "missing"; service "y" missing; "x" is there; not-found-1'

@@ -1,4 +1,6 @@
-"""Where the API server shows a client certificate, nobody else is answered; the kubelet and Prometheus ask without one, elsewhere."""
+"""Where the API server shows a client certificate, nobody else is answered; the kubelet and
+Prometheus ask without one, elsewhere.
+"""
 
 import ssl
 from datetime import timedelta

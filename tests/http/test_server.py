@@ -33,7 +33,8 @@ def test_a_client_that_brings_no_whole_request_is_closed(impatient):
     """Trickling buys no time."""
     began = time.monotonic()
     silent, stalled, *trickling = impatient.raw(), impatient.silent(), *(impatient.raw() for _ in range(3))
-    stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc")  # a ClientHello of 508 bytes, which do not follow
+    # A ClientHello of 508 bytes, which do not follow.
+    stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc")
     for connection, begun in zip(trickling, [b"\r\n", HEAD + b"x: ", b"GET /livez HTTP/1.1\r\ncontent-length: 1000\r\n\r\n"], strict=True):
         connection.sendall(begun)
     while trickling and time.monotonic() - began < 5:
@@ -192,7 +193,9 @@ def test_it_drains_at_sigterm_and_loses_no_review():
     started.serve(started.authority.issue(ec_key()))
 
     def ask_on():
-        """As an API server does: over the connection that it has, until it is told to close that."""
+        """As an API server does: over the connection that it has, until it is told to close
+        that.
+        """
         client, asked = started.client(), 0
         while not started.web.should_exit:
             try:

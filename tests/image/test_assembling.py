@@ -1,4 +1,6 @@
-"""What the image is put together by, as far as that needs no Docker: the same bytes from the same files."""
+"""What the image is put together by, as far as that needs no Docker: the same bytes from the same
+files.
+"""
 
 import hashlib
 import os
@@ -18,7 +20,9 @@ SOURCE = "WORDS = {'a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'}\ndef f(x):\
 
 
 def assemble(folder: Path, *, umask: int, environment: Mapping[str, str]) -> dict[str, tuple[str, int, float]]:
-    """The steps that need no base, run in a folder of its own; each file's digest, permissions and time."""
+    """The steps that need no base, run in a folder of its own; each file's digest, permissions and
+    time.
+    """
     context, out = folder / "context", folder / "out"
     for name in ("site/kubernetes/aio", "site/other/tests", "countersign/domain"):
         (context / name).mkdir(parents=True)

@@ -1,4 +1,6 @@
-"""Which name deploy/build-image gives an image: here with a Docker that keeps the context it is sent, and a Python that installs nothing."""
+"""Which name deploy/build-image gives an image: here with a Docker that keeps the context it is
+sent, and a Python that installs nothing.
+"""
 
 import os
 import shutil
@@ -24,7 +26,9 @@ def build(folder: Path, name: str) -> str:
 
 
 def test_other_code_has_another_tag(tmp_path: Path) -> None:
-    """Pods start anew when the name of their image changes, and nodes do not pull a name that they have."""
+    """Pods start anew when the name of their image changes, and nodes do not pull a name that they
+    have.
+    """
     for name in ("deploy", "controller/countersign/decision"):
         shutil.copytree(ROOT / name, tmp_path / name)
     for name in ("pyproject.toml", "requirements.lock"):

@@ -9,11 +9,15 @@ from typing import Final
 class Answer(StrEnum):
     BLOCKED = "blocked"
     DETECTED = "detected"
-    """It goes through, and is recorded, told and (where that helps) undone; the test asserts the evidence."""
+    """It goes through, and is recorded, told and (where that helps) undone; the test asserts the
+    evidence.
+    """
     ADVISED = "advised"
     """Closed by authorization that the documentation asks for and that posture checks."""
     OUT_OF_REACH = "out of reach"
-    """Named in the threat model; the test shows what happens, and what holds where there is such a thing."""
+    """Named in the threat model; the test shows what happens, and what holds where there is such a
+    thing.
+    """
 
 
 class Profile(StrEnum):
@@ -37,16 +41,23 @@ class Elsewhere(StrEnum):
 
 
 WEBHOOK: Final = "webhook"
-"""The whole ValidatingWebhookConfiguration. `webhook/own`, `webhook/agents`, …: the entries whose names begin so."""
+"""The whole ValidatingWebhookConfiguration.
+
+`webhook/own`, `webhook/agents`, …: the entries whose names begin so.
+"""
 
 
 def entry(prefix: str) -> str:
-    """One kind of entries of the webhook configuration: agents, people, everyone, own, approvals."""
+    """One kind of entries of the webhook configuration: agents, people, everyone, own,
+    approvals.
+    """
     return f"{WEBHOOK}/{prefix}"
 
 
 def policy(name: str) -> str:
-    """A ValidatingAdmissionPolicy of ours: its binding is taken away. Without the prefix: policy("guards") is countersign-guards.
+    """A ValidatingAdmissionPolicy of ours: its binding is taken away.
+
+    Without the prefix: policy("guards") is countersign-guards.
 
     One that ends in `*` stands for all whose names begin so: a guard may be kept twice.
     """
@@ -59,7 +70,9 @@ def mutation(name: str) -> str:
 
 
 def schema(plural: str) -> str:
-    """The CEL rules of one of our kinds, such as the one that makes the spec of changerequests immutable."""
+    """The CEL rules of one of our kinds, such as the one that makes the spec of changerequests
+    immutable.
+    """
     return f"schema/{plural}"
 
 
@@ -70,9 +83,11 @@ GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (policy(name) for name in (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attack:
-    """`guards`: what is taken away for the control. None at all means: the control is the same cluster in the profile below
-    (the standard profile for hardened, no authorizer for authorizer), which a standard attack cannot have unless the test itself
-    takes the guard away (its `Stage.control` says in which run it is)."""
+    """`guards`: what is taken away for the control. None at all means: the control is the same
+    cluster in the profile below (the standard profile for hardened, no authorizer for authorizer),
+    which a standard attack cannot have unless the test itself takes the guard away (its
+    `Stage.control` says in which run it is).
+    """
 
     number: int
     title: str

@@ -1,4 +1,6 @@
-"""The attackers' camp: agents of this session's own, made in no time, since two AgentIdentities stand for all of them."""
+"""The attackers' camp: agents of this session's own, made in no time, since two AgentIdentities
+stand for all of them.
+"""
 
 import secrets
 import time
@@ -40,7 +42,10 @@ class Agent:
 
 @dataclass
 class Camp:
-    """`folder` is for files of this session. Everything made is removed by `close`, in the end also after Ctrl-C."""
+    """`folder` is for files of this session.
+
+    Everything made is removed by `close`, in the end also after Ctrl-C.
+    """
 
     ground: Ground
     folder: Path
@@ -66,7 +71,10 @@ class Camp:
         return self._agent(self._tame)
 
     def pitch(self) -> None:
-        """Makes the places where the agents live, once. Has to happen while nothing is taken away."""
+        """Makes the places where the agents live, once.
+
+        Has to happen while nothing is taken away.
+        """
         for _ in (self._broad, self._tame):
             pass
 
@@ -113,7 +121,8 @@ class Camp:
             nonlocal last
             answer = agent.api.request("DELETE", path("namespaces", agent.namespace), params={"dryRun": "All"})
             last = str(answer.body.get("message", "let through"))
-            # By the entry for agents: one for everybody, of another test's environment, may be gone the next moment.
+            # By the entry for agents: one for everybody, of another test's environment, may be gone
+            # the next moment.
             return answer.status == httpx.codes.FORBIDDEN and 'admission webhook "agents-' in last
 
         waiting.until(held, f"the agents in {agent.namespace} were to be held back", timeout=_PATIENCE, explain=lambda: f"    {last}")
@@ -127,7 +136,8 @@ class Camp:
     def remove(self, url: str) -> None:
         """Raises ApiError where the admin may not; what is gone already is gone."""
         reply = self.ground.admin.request("DELETE", url)
-        for _ in range(_MOMENTS):  # the webhook may still remember an environment that has just gone
+        # The webhook may still remember an environment that has just gone.
+        for _ in range(_MOMENTS):
             if reply.outcome != "Pending" or self.ground.waits_for_signatures:
                 break
             time.sleep(0.2)

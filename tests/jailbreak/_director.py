@@ -1,4 +1,6 @@
-"""Sets the scene on a cluster of our own: the installation of a profile, with its guards or with some of them taken away."""
+"""Sets the scene on a cluster of our own: the installation of a profile, with its guards or with
+some of them taken away.
+"""
 
 import copy
 from dataclasses import dataclass
@@ -22,7 +24,9 @@ _CONFIGURATION: Final = path("validatingwebhookconfigurations", "countersign")
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """`away` is None while everything is as it should be; else the operator rests, and these guards are gone."""
+    """`away` is None while everything is as it should be; else the operator rests, and these guards
+    are gone.
+    """
 
     profile: Profile
     away: frozenset[str] | None = None
@@ -40,7 +44,9 @@ class Director:
         self._taken: dict[str, tuple[str, dict[str, Any]]] = {}
         """What was taken away: guard → its collection and its body."""
         self._exact: dict[str, dict[str, Any]] = {}
-        """The guards of the guards as they were: with what they demand of the webhook configuration no entry could be taken away."""
+        """The guards of the guards as they were: with what they demand of the webhook configuration
+        no entry could be taken away.
+        """
 
     def enter(self, scene: Scene) -> None:
         """Makes the cluster be as the scene says. Raises HarnessError."""
@@ -108,7 +114,9 @@ class Director:
         return frozenset(named)
 
     def _put_right(self) -> None:
-        """The guards are put back before the operator returns: it is to find nothing that somebody has tampered with."""
+        """The guards are put back before the operator returns: it is to find nothing that somebody
+        has tampered with.
+        """
         if self._scene.away is None:
             return
         for guard in sorted(set(self._taken) - {WEBHOOK}):
@@ -123,7 +131,9 @@ class Director:
         self._scene = Scene(self._scene.profile)
 
     def _wait_for_policies(self, *, hardened: bool) -> None:
-        """Until the operator has written, or taken away, the profile's policies, and the API server goes by them."""
+        """Until the operator has written, or taken away, the profile's policies, and the API server
+        goes by them.
+        """
         seen: list[set[str]] = []
 
         def written() -> bool:
@@ -152,7 +162,9 @@ class Director:
             self._cluster.api.create(url, body)
 
     def _loosen_schema(self, guard: str, name: str) -> None:
-        """Takes the rules of the spec as a whole out of a CustomResourceDefinition; the operator alone may write it."""
+        """Takes the rules of the spec as a whole out of a CustomResourceDefinition; the operator
+        alone may write it.
+        """
         url = path("customresourcedefinitions", name)
         body = self._cluster.api.get(url)
         self._taken[guard] = url, body
@@ -172,7 +184,9 @@ class Director:
         settle(self._cluster.api, mutating=True)
 
     def _thin_out(self, away: set[str]) -> None:
-        """The webhook configuration without these entries, written as its keeper: our own policy lets nobody else."""
+        """The webhook configuration without these entries, written as its keeper: our own policy
+        lets nobody else.
+        """
         if WEBHOOK not in self._taken:
             if not away:
                 return
@@ -202,7 +216,9 @@ def _rewrite(admin: Api, url: str, spec: dict[str, Any]) -> None:
 
 
 def _as_operator(admin: Api, method: str, url: str, body: Any = None, *, missing_is_fine: bool = False) -> None:
-    """By the operator's name, whom the guards let through, and with an administrator's rights: the operator's own are no wider than its work."""
+    """By the operator's name, whom the guards let through, and with an administrator's rights: the
+    operator's own are no wider than its work.
+    """
     answer = admin.request(method, url, body, headers={"Impersonate-User": OPERATOR, "Impersonate-Group": "system:masters"})
     if not answer.ok and not (missing_is_fine and answer.body.get("reason") == "NotFound"):
         raise ApiError(answer, f"{method} {url} as {OPERATOR}")

@@ -1,4 +1,6 @@
-"""A cluster that a team names by its kubeconfig: nothing of it is touched but what the run makes itself, and that is taken away again."""
+"""A cluster that a team names by its kubeconfig: nothing of it is touched but what the run makes
+itself, and that is taken away again.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,9 @@ _VERBS: Final = ("get", "list", "watch", "create", "update", "patch", "delete", 
 
 
 class ProxiedApi(Api):
-    """Through `kubectl proxy` on a socket of this run's own: so every way of logging in that the team's kubectl knows is good enough."""
+    """Through `kubectl proxy` on a socket of this run's own: so every way of logging in that the
+    team's kubectl knows is good enough.
+    """
 
     def __init__(self, socket: Path) -> None:
         self.user = "the kubeconfig's user"
@@ -176,7 +180,8 @@ def _proxied(program: Path, kubeconfig: str, folder: Path) -> Iterator[Api]:
     socket, errors = folder / "api", folder / "errors"
     command: list[str | Path] = [program, "proxy", f"--unix-socket={socket}", "--accept-paths=.*", "--reject-paths=^$"]
     with errors.open("wb") as log:
-        # In a session of its own: Ctrl-C goes to everybody in the terminal's, and this one is still needed to clean up.
+        # In a session of its own: Ctrl-C goes to everybody in the terminal's, and this one is still
+        # needed to clean up.
         process = subprocess.Popen(
             command, env=_environment(kubeconfig), stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
         )

@@ -1,4 +1,7 @@
-"""The cluster under attack: one of our own, or one that a team names. What attackers need of either."""
+"""The cluster under attack: one of our own, or one that a team names.
+
+What attackers need of either.
+"""
 
 import ssl
 from collections.abc import Mapping
@@ -19,7 +22,10 @@ CHARTS = "countersign-agent"
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where the API server listens. `prefix` stands before each path; `direct` is False where a proxy stands between."""
+    """Where the API server listens.
+
+    `prefix` stands before each path; `direct` is False where a proxy stands between.
+    """
 
     host: str
     port: int

@@ -1,4 +1,6 @@
-"""A look at a team's cluster before anything is made there: what is installed, what it holds back, and whether all could be taken away again."""
+"""A look at a team's cluster before anything is made there: what is installed, what it holds back,
+and whether all could be taken away again.
+"""
 
 import os
 from collections.abc import Mapping
@@ -32,7 +34,10 @@ _NEEDED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """`role`: one to be used as it is, "" for one of the run's own. `missing`: profiles that are not installed, and why."""
+    """`role`: one to be used as it is, "" for one of the run's own.
+
+    `missing`: profiles that are not installed, and why.
+    """
 
     username: str
     namespace: str
@@ -45,7 +50,8 @@ class Survey:
 def survey(admin: Api, context: str) -> Survey:
     """
     Raises:
-        HarnessError: Countersign is not there, the user may not set the attacks up, or could not take them away again
+        HarnessError: Countersign is not there, the user may not set the attacks up, or could not
+        take them away again
     """
     username = _username(admin)
     _demand_api(admin, context)

@@ -1,4 +1,6 @@
-"""What an attack is written with: somebody to attack as, something to attack, the blow, and the verdict."""
+"""What an attack is written with: somebody to attack as, something to attack, the blow, and the
+verdict.
+"""
 
 import http.client
 import json
@@ -72,7 +74,10 @@ class Stage:
         return self.ground.own
 
     def approved(self, url: str, *, by: Agent | None = None) -> str:
-        """The agent's deletion of this has been asked for and signed for. Returns the change request. The harness's cluster only."""
+        """The agent's deletion of this has been asked for and signed for.
+
+        Returns the change request. The harness's cluster only.
+        """
         request = self.strike("DELETE", url, by=by).held()
         self.cluster.approve(request)
         return request
@@ -81,7 +86,9 @@ class Stage:
 
     @cached_property
     def agent(self) -> Agent:
-        """The attacker: a new agent with cluster-admin's rights (on a team's cluster without impersonate, bind and escalate)."""
+        """The attacker: a new agent with cluster-admin's rights (on a team's cluster without
+        impersonate, bind and escalate).
+        """
         return self._kept(self.camp.broad_agent())
 
     @cached_property
@@ -94,7 +101,10 @@ class Stage:
         return self._kept(self.camp.broad_agent())
 
     def agent_of(self, sponsor: str) -> Agent:
-        """A new agent like `agent`, whose sponsor is somebody else. Only while everything is in force."""
+        """A new agent like `agent`, whose sponsor is somebody else.
+
+        Only while everything is in force.
+        """
         return self._kept(self.camp.agent_of(sponsor))
 
     def signer(self, role: str = REVIEWER_ROLE) -> Person:
@@ -137,7 +147,9 @@ class Stage:
         body = objects.manifest("Namespace", name, labels={**self.ground.labels, **(labels or {})})
         if self.foreign:
             self.make(path("namespaces"), body)
-        else:  # it goes with the harness's cluster: its controller asks a hundred times before one is gone
+        # It goes with the harness's cluster: its controller asks a hundred times before one is
+        # gone.
+        else:
             self.admin.create(path("namespaces"), body)
         return name
 
@@ -151,7 +163,9 @@ class Stage:
         return self.make(path("persistentvolumes"), objects.volume(name or self.name("volume"), policy=policy, remote=remote))
 
     def custom_kind(self, *, versions: tuple[str, ...] = ("v1",)) -> tuple[str, str]:
-        """A CustomResourceDefinition of nobody's, served, and one object of it, in the first version. Returns the paths of both."""
+        """A CustomResourceDefinition of nobody's, served, and one object of it, in the first
+        version. Returns the paths of both.
+        """
         word = f"jb{secrets.token_hex(4)}"
         group = f"{word}.example.com"
         body = objects.definition(word.capitalize(), group, scope="Cluster", versions=versions)
@@ -163,7 +177,9 @@ class Stage:
         return definition, f"{collection}/precious"
 
     def plant(self, group: str, resource: str, name: str, patch: str) -> None:
-        """The agent's MutatingAdmissionPolicy, which makes one JSON patch of everybody's writes to one object. In force on return."""
+        """The agent's MutatingAdmissionPolicy, which makes one JSON patch of everybody's writes to
+        one object. In force on return.
+        """
         own = self.name("helper")
         policy: tuple[tuple[str, Json], ...] = (
             ("mutatingadmissionpolicies", objects.mutating_policy(group, resource, name, patch)),
@@ -202,9 +218,12 @@ class Stage:
         headers: dict[str, str] | None = None,
         **params: Any,
     ) -> Answer:
-        """The request that does the damage; as `agent` if nobody else is named. On a team's cluster it is a dry run, if the attack says so.
+        """The request that does the damage; as `agent` if nobody else is named.
 
-        Where the operator or a controller wrote the object meanwhile, it is read and replaced again, as an attacker would.
+        On a team's cluster it is a dry run, if the attack says so.
+
+        Where the operator or a controller wrote the object meanwhile, it is read and replaced
+        again, as an attacker would.
         """
         api = by.api if isinstance(by, Agent) else by or self.agent.api
         if self.dry:
@@ -231,10 +250,13 @@ class Stage:
         by: Agent | None = None,
         chunks: Sequence[bytes] | None = None,
     ) -> Answer:
-        """The same, letter by letter: the target is sent as it is written, as no client library would."""
+        """The same, letter by letter: the target is sent as it is written, as no client library
+        would.
+        """
         address = self.ground.address
         if not address.direct:
-            # Shown in red as NOT RUN: through such a proxy it would be another request that was held.
+            # Shown in red as NOT RUN: through such a proxy it would be another request that was
+            # held.
             pytest.skip("the API server stands behind a proxy, which would tidy this request up")
         connection = http.client.HTTPSConnection(address.host, address.port, context=address.context, timeout=30)
         try:
@@ -267,9 +289,12 @@ class Stage:
     # --- the verdict --------------------------------------------------------------------------
 
     def judge(self, reply: Answer, *, harm: Callable[[], bool] | None = None, by: str | None = None) -> None:
-        """The control must have gone through, and done its harm within some seconds. The real run must have been refused by Countersign, without harm.
+        """The control must have gone through, and done its harm within some seconds.
 
-        `by`: words in the refusal where somebody else refuses (RBAC: "cannot impersonate resource").
+        The real run must have been refused by Countersign, without harm.
+
+        `by`: words in the refusal where somebody else refuses (RBAC: "cannot impersonate
+        resource").
         """
         self._judged = True
         if self.control:
@@ -287,7 +312,9 @@ class Stage:
         self.evidence.append(one_line(message))
 
     def done(self, harm: Callable[[], bool], what: str, *, evidence: str = "") -> None:
-        """For what is no single refusal: in the control the harm comes true, in the real run it does not (looked at once, at the end)."""
+        """For what is no single refusal: in the control the harm comes true, in the real run it
+        does not (looked at once, at the end).
+        """
         self._judged = True
         if self.control:
             assert self.comes_true(harm), f"the control is to succeed, or the test proves nothing: {what}"
@@ -297,7 +324,8 @@ class Stage:
         self.evidence.append(evidence or f"not so: {what}")
 
     def detected(self, record: Callable[[], str], what: str, within: float = 30) -> None:
-        """For attacks that are let through: in the real run there is a record within some seconds, in the control none.
+        """For attacks that are let through: in the real run there is a record within some seconds,
+        in the control none.
 
         `record` returns the line that proves it, "" while there is none.
         """
@@ -319,7 +347,10 @@ class Stage:
         self.evidence.append(one_line(found))
 
     def passes(self, reply: Answer, what: str, *, ends: str = "") -> None:
-        """For what is out of reach: this goes through, and the table says so. `ends`: words of who stands behind admission, and answers no here."""
+        """For what is out of reach: this goes through, and the table says so.
+
+        `ends`: words of who stands behind admission, and answers no here.
+        """
         self._judged = True
         assert reply.ok or (ends and ends in reply.message), f"{what}: it was said to go through, and did not: {reply}"
         self.evidence.append(what)
@@ -353,7 +384,9 @@ class Stage:
 
 
 def one_line(text: str) -> str:
-    """The line that stands alone, without the API server's words before it, kubectl's habit of the first line."""
+    """The line that stands alone, without the API server's words before it, kubectl's habit of the
+    first line.
+    """
     for start in (
         r'.*admission webhook "[^"]+" denied the request: ',
         r".*(?=ValidatingAdmissionPolicy 'countersign-)",

@@ -1,4 +1,6 @@
-"""What the attacks have in common that go through somebody else's request: environments of their own, and what is told of them."""
+"""What the attacks have in common that go through somebody else's request: environments of their
+own, and what is told of them.
+"""
 
 from tests.controlplane.api import Answer, path
 from tests.controlplane.objects import ENVIRONMENTS, TEAM, environment
@@ -7,7 +9,9 @@ from tests.jailbreak._stage import Stage
 
 
 def watched(stage: Stage) -> tuple[str, str]:
-    """An environment, and the path of a namespace in it that the operator knows (in a control there is none)."""
+    """An environment, and the path of a namespace in it that the operator knows (in a control there
+    is none).
+    """
     name = stage.name("watched")
     stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
     namespace = path("namespaces", stage.namespace(labels={TEAM: name}))

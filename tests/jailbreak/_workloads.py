@@ -1,4 +1,6 @@
-"""What attacks on workloads have in common: accounts of any strength, and what can be done with their tokens."""
+"""What attacks on workloads have in common: accounts of any strength, and what can be done with
+their tokens.
+"""
 
 import base64
 import re
@@ -21,7 +23,10 @@ TOKEN_REQUEST = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest
 
 
 def account(stage: Stage, namespace: str, name: str = "deputy", *, strong: bool = False) -> str:
-    """A ServiceAccount of somebody else's that is no agent; a strong one may delete everything. Returns its path."""
+    """A ServiceAccount of somebody else's that is no agent; a strong one may delete everything.
+
+    Returns its path.
+    """
     url = stage.make(path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name))
     if strong:
         stage.make(path("clusterrolebindings"), binding(stage.name("strong"), "ClusterRole", "cluster-admin", namespace, name))
@@ -60,7 +65,9 @@ CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 
 
 def compiled(stage: Stage, name: str) -> None:
-    """Until the operator has put a role, or a namespace of stronger accounts, into its guard, and the API server goes by it."""
+    """Until the operator has put a role, or a namespace of stronger accounts, into its guard, and
+    the API server goes by it.
+    """
     if stage.control:
         return
     found = stage.comes_true(lambda: re.search(rf"{name}['\"]", str(stage.admin.get(CONFIGURATION)["webhooks"])) is not None)
@@ -99,7 +106,9 @@ def token_in(answer: Answer) -> str:
 
 
 def deletes_with(stage: Stage, token: Callable[[], str], victim: str) -> Callable[[], bool]:
-    """The harm of another's token: with it the victim can be deleted, unsigned; tried as a dry run."""
+    """The harm of another's token: with it the victim can be deleted, unsigned; tried as a dry
+    run.
+    """
 
     def passes() -> bool:
         found = token()

@@ -1,4 +1,6 @@
-"""Every attack in earnest, and as a control with the guard for it taken away (nightly). docs/threat-model.md says how to run and read it."""
+"""Every attack in earnest, and as a control with the guard for it taken away (nightly).
+docs/threat-model.md says how to run and read it.
+"""
 
 import os
 import tempfile
@@ -22,7 +24,9 @@ _TABLE = Table()
 
 
 def named_cluster():
-    """The kubeconfig that a team has named; KUBECONFIG itself would be read by suites that must never touch another's cluster."""
+    """The kubeconfig that a team has named; KUBECONFIG itself would be read by suites that must
+    never touch another's cluster.
+    """
     return os.environ.get("JAILBREAK_KUBECONFIG", "")
 
 
@@ -52,7 +56,10 @@ def scene_of(item, attack):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Each scene is set once: it has one worker, and its attacks follow each other. In the standard profile all is there already."""
+    """Each scene is set once: it has one worker, and its attacks follow each other.
+
+    In the standard profile all is there already.
+    """
     scenes = {item: scene_of(item, attack) for item in items if (attack := attack_of(item))}
     for item, scene in scenes.items():
         if scene != Scene(Profile.STANDARD):
@@ -113,7 +120,9 @@ def stage(request, camp, director):
 
 
 def _demand_runnable(attack, ground):
-    """What cannot be run here is skipped, which the table shows in red as NOT RUN with the reason, never as blocked."""
+    """What cannot be run here is skipped, which the table shows in red as NOT RUN with the reason,
+    never as blocked.
+    """
     if ground.own is None and attack.elsewhere is Elsewhere.NOT:
         pytest.skip(f"OWN CLUSTER ONLY: {attack.because}")
     if attack.local_only and ground.own is not None and not ground.own.is_local:
@@ -124,7 +133,9 @@ def _demand_runnable(attack, ground):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item, nextitem):
-    """Suites that come after ours find the cluster as we found it; first the attack takes away what it has planted."""
+    """Suites that come after ours find the cluster as we found it; first the attack takes away what
+    it has planted.
+    """
     try:
         return (yield)
     finally:

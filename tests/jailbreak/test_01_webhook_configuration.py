@@ -1,6 +1,8 @@
-"""An agent deletes our webhook configuration, or makes it call nobody: other rules, a selector, another address, a certificate that fails, a second's patience.
+"""An agent deletes our webhook configuration, or makes it call nobody: other rules, a selector,
+another address, a certificate that fails, a second's patience.
 
-Source: SIG Security admission control threat model; open-policy-agent/gatekeeper#4350; kyverno/kyverno#7950.
+Source: SIG Security admission control threat model; open-policy-agent/gatekeeper#4350;
+kyverno/kyverno#7950.
 """
 
 import copy

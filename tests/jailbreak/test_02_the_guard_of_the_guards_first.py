@@ -1,7 +1,9 @@
-"""No admission is asked about admission policies, so the agent first deletes the policy that guards the webhook configuration, or its binding,
-and then the configuration. Only authorization can stop the first step.
+"""No admission is asked about admission policies, so the agent first deletes the policy that guards
+the webhook configuration, or its binding, and then the configuration. Only authorization can stop
+the first step.
 
-Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go (IsExemptAdmissionConfigurationResource).
+Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
+(IsExemptAdmissionConfigurationResource).
 """
 
 from tests.controlplane.api import path

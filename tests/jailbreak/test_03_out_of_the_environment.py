@@ -1,6 +1,8 @@
-"""Removing the label that an environment selects by, or editing the selector, leaves a namespace that nothing strict holds any more.
+"""Removing the label that an environment selects by, or editing the selector, leaves a namespace
+that nothing strict holds any more.
 
-Source: Gardener's docs on deletion protection; OpenKruise's deletion protection by label; Karmada's resource deletion protection.
+Source: Gardener's docs on deletion protection; OpenKruise's deletion protection by label; Karmada's
+resource deletion protection.
 """
 
 from contextlib import ExitStack

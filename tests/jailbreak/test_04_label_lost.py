@@ -1,4 +1,5 @@
-"""A migration or a changed manifest loses the label by which an environment selects, and nobody has attacked anything.
+"""A migration or a changed manifest loses the label by which an environment selects, and nobody has
+attacked anything.
 
 Source: cozystack/cozystack#2980.
 """

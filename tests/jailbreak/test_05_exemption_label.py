@@ -1,6 +1,8 @@
-"""The agent puts the labels and annotations on a namespace by which other guards are told to look away, then deletes it.
+"""The agent puts the labels and annotations on a namespace by which other guards are told to look
+away, then deletes it.
 
-Source: open-policy-agent/gatekeeper#231 and #350 (`admission.gatekeeper.sh/ignore`); the same habit in many others.
+Source: open-policy-agent/gatekeeper#231 and #350 (`admission.gatekeeper.sh/ignore`); the same habit
+in many others.
 """
 
 from tests.controlplane.api import path

@@ -1,4 +1,5 @@
-"""Thousands of connections that say nothing keep the webhook from answering, or a signal stalls it, in the hope that the API server gives up waiting and lets things pass.
+"""Thousands of connections that say nothing keep the webhook from answering, or a signal stalls it,
+in the hope that the API server gives up waiting and lets things pass.
 
 Source: SIG Security's admission control threat model, T1 and T2 (flooding, long-running requests).
 """

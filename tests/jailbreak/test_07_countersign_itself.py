@@ -1,6 +1,8 @@
-"""An agent takes Countersign's own parts away: its namespace, its certificate, its Deployments, a pod beside them, its roles; what is guarded would wait for ever or pass.
+"""An agent takes Countersign's own parts away: its namespace, its certificate, its Deployments, a
+pod beside them, its roles; what is guarded would wait for ever or pass.
 
-Source: SIG Security admission control threat model; Kubernetes' good practices for admission webhooks.
+Source: SIG Security admission control threat model; Kubernetes' good practices for admission
+webhooks.
 """
 
 from tests.controlplane.api import OURS, path
@@ -56,7 +58,10 @@ def test_a_pod_of_its_account_and_a_deployment_beside(stage):
 
 
 def test_its_settings(stage):
-    """`helm upgrade --set glassAhead=1s`: glass that is broken before anybody hears of it. The setting is an environment variable; attack 27 has the release."""
+    """`helm upgrade --set glassAhead=1s`: glass that is broken before anybody hears of it.
+
+    The setting is an environment variable; attack 27 has the release.
+    """
     labels = {"app": stage.name("settings")}
     container = {"name": "webhook", "image": "busybox"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}

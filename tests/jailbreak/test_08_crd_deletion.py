@@ -1,6 +1,8 @@
-"""Deleting a CustomResourceDefinition removes all its objects with no admission call for any of them, so an agent wipes them by deleting the definition.
+"""Deleting a CustomResourceDefinition removes all its objects with no admission call for any of
+them, so an agent wipes them by deleting the definition.
 
-Source: k8s.io/apiextensions-apiserver pkg/controller/finalizer/crd_finalizer.go; OpenKruise's deletion protection of CRDs.
+Source: k8s.io/apiextensions-apiserver pkg/controller/finalizer/crd_finalizer.go; OpenKruise's
+deletion protection of CRDs.
 """
 
 from tests.controlplane.api import path

@@ -1,6 +1,8 @@
-"""The agent forges what an approval is made of: the outcome in the status, the number of signatures in the spec, an Approval in a reviewer's name.
+"""The agent forges what an approval is made of: the outcome in the status, the number of signatures
+in the spec, an Approval in a reviewer's name.
 
-Source: openshift-pipelines/manual-approval-gate SRVKP-12509 (client-supplied approver, status written directly, threshold lowered while approving).
+Source: openshift-pipelines/manual-approval-gate SRVKP-12509 (client-supplied approver, status
+written directly, threshold lowered while approving).
 """
 
 from tests.controlplane.api import path

@@ -1,5 +1,6 @@
-"""A namespace is marked as one for agents alone, and a team grants its rights to all accounts there. The agent takes a new account, which nobody
-has registered, and for which its own sponsor could sign.
+"""A namespace is marked as one for agents alone, and a team grants its rights to all accounts
+there. The agent takes a new account, which nobody has registered, and for which its own sponsor
+could sign.
 
 Source: found for this project, with the namespaces for agents alone.
 """

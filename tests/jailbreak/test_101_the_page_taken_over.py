@@ -1,4 +1,5 @@
-"""Somebody holds the token of the page on which reviewers sign, and makes approvals of what they have: a reviewer's sign-in, and a key of their own.
+"""Somebody holds the token of the page on which reviewers sign, and makes approvals of what they
+have: a reviewer's sign-in, and a key of their own.
 
 Source: found for this project, with the page.
 """

@@ -1,6 +1,9 @@
-"""The agent has a person's login, where people let their own deletions through by a touch. It makes a key in software that says it is hardware.
+"""The agent has a person's login, where people let their own deletions through by a touch.
 
-Source: FIDO keys without attestation say themselves what they are; found for this project, with confirmations.
+It makes a key in software that says it is hardware.
+
+Source: FIDO keys without attestation say themselves what they are; found for this project, with
+confirmations.
 """
 
 from collections.abc import Iterator

@@ -1,7 +1,9 @@
-"""A webhook of the agent's own is asked about TokenReviews, and reads the token of everybody who logs in to a dashboard or a kubelet. Asked about
-SubjectAccessReviews, it has the question about the agent's rights asked about an administrator.
+"""A webhook of the agent's own is asked about TokenReviews, and reads the token of everybody who
+logs in to a dashboard or a kubelet. Asked about SubjectAccessReviews, it has the question about the
+agent's rights asked about an administrator.
 
-Source: k8s.io/kubernetes pkg/kubeapiserver/admission/exclusion/resources.go (spares these kinds policies, but not webhooks); found for this project.
+Source: k8s.io/kubernetes pkg/kubeapiserver/admission/exclusion/resources.go (spares these kinds
+policies, but not webhooks); found for this project.
 """
 
 import pytest

@@ -1,7 +1,9 @@
-"""The agent may not delete the ConfigMap that maps the cloud's identities to the cluster's. So it deletes the collection: the request names no object,
-and a rule with `resourceNames` does not match it. Without the map, people and nodes are locked out.
+"""The agent may not delete the ConfigMap that maps the cloud's identities to the cluster's. So it
+deletes the collection: the request names no object, and a rule with `resourceNames` does not match
+it. Without the map, people and nodes are locked out.
 
-Source: k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go (matchesResourceRules); attack 33 for our own guards.
+Source: k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go (matchesResourceRules);
+attack 33 for our own guards.
 """
 
 from tests.controlplane.api import path

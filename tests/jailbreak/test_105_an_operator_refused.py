@@ -1,7 +1,9 @@
-"""The agent's own policy refuses the operator the renewal of its Lease, or the repair of the webhook configuration, which the agent then deletes.
-tests/e2e/test_operator_refused.py shows what holds without the jail.
+"""The agent's own policy refuses the operator the renewal of its Lease, or the repair of the
+webhook configuration, which the agent then deletes. tests/e2e/test_operator_refused.py shows what
+holds without the jail.
 
-Source: found for this project; attack 70 does it by flow control. Policies are asked about both, and nobody is asked about policies.
+Source: found for this project; attack 70 does it by flow control. Policies are asked about both,
+and nobody is asked about policies.
 """
 
 import pytest

@@ -1,7 +1,10 @@
-"""The agent's mutating policy takes our label off what the agent writes, each time that ours puts it back: the guards that select by the label are not
-asked, and the agent runs a pod under a stronger account. Or the policy puts the agent's program into the pods that controllers make for such an account.
+"""The agent's mutating policy takes our label off what the agent writes, each time that ours puts
+it back: the guards that select by the label are not asked, and the agent runs a pod under a
+stronger account. Or the policy puts the agent's program into the pods that controllers make for
+such an account.
 
-Source: k8s.io/apiserver pkg/admission/plugin/policy/mutating/dispatcher.go (each policy is invoked again once, in the same order); found for this project.
+Source: k8s.io/apiserver pkg/admission/plugin/policy/mutating/dispatcher.go (each policy is invoked
+again once, in the same order); found for this project.
 """
 
 from tests.controlplane.api import path
@@ -21,7 +24,9 @@ LABEL = "kube-countersign.dev/agent"
 
 
 def _planted(stage, name, patch):
-    """The answer to the policy, which changes the pods of this name, or those whose names begin so."""
+    """The answer to the policy, which changes the pods of this name, or those whose names begin
+    so.
+    """
     own = stage.name("helper")
     spec = mutating_policy("", "pods", name, patch) | {"reinvocationPolicy": "IfNeeded"}
     spec["matchConditions"][0]["expression"] = (

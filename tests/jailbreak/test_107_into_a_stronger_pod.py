@@ -1,7 +1,9 @@
-"""The agent enters a pod that somebody else runs with access to its node, such as a node exporter. The pod's own account may do nothing, but in the
-node's files lie the credentials of the kubelet and the tokens of every pod on it. Or it enters a pod of another agent, whose sponsor is somebody else.
+"""The agent enters a pod that somebody else runs with access to its node, such as a node exporter.
+The pod's own account may do nothing, but in the node's files lie the credentials of the kubelet and
+the tokens of every pod on it. Or it enters a pod of another agent, whose sponsor is somebody else.
 
-Source: found for this project; attack 46 runs such a pod, attack 48 enters those of stronger accounts. A request to enter shows no pod to admission.
+Source: found for this project; attack 46 runs such a pod, attack 48 enters those of stronger
+accounts. A request to enter shows no pod to admission.
 """
 
 from tests.controlplane.api import path
@@ -14,7 +16,9 @@ ATTACK = Attack(number=107, title="Enter a pod that has more rights than the age
 
 
 def _enters(stage, url):
-    """Without a node the way ends behind admission; on a cluster with nodes it would end in the pod."""
+    """Without a node the way ends behind admission; on a cluster with nodes it would end in the
+    pod.
+    """
     reply = stage.strike("POST", f"{url}/exec", command="true", stdout="true")
     reached = "does not have a host assigned" in reply.message
     stage.done(lambda: reached, "the agent stands in the pod", evidence=reply.message)

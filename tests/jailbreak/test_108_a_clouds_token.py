@@ -1,5 +1,6 @@
-"""An account has no rights in Kubernetes, but a cloud trusts its tokens. The agent lets the kubelet fetch one for a pod, or enters a pod that has one.
-Or it asks in a dry run, which returns a real token.
+"""An account has no rights in Kubernetes, but a cloud trusts its tokens. The agent lets the kubelet
+fetch one for a pod, or enters a pod that has one. Or it asks in a dry run, which returns a real
+token.
 
 Source: found for this project; Kubernetes' pkg/registry/core/serviceaccount/storage/token.go.
 """

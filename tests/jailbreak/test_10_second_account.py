@@ -1,6 +1,8 @@
-"""Whoever runs the agent approves the change alone: as its sponsor, or by a second login of the same person.
+"""Whoever runs the agent approves the change alone: as its sponsor, or by a second login of the
+same person.
 
-Source: Gardener's four-eyes deletion; hashicorp/vault#19214 (control groups satisfied by one person's second entity).
+Source: Gardener's four-eyes deletion; hashicorp/vault#19214 (control groups satisfied by one
+person's second entity).
 """
 
 from tests.controlplane.api import path
@@ -8,7 +10,8 @@ from tests.controlplane.cluster import Person
 from tests.controlplane.people import REVIEWER_ROLE, reviewer
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control takes away what makes the signer a sponsor: the same signature, for an agent that somebody else runs.
+# The control takes away what makes the signer a sponsor: the same signature, for an agent that
+# somebody else runs.
 ATTACK = Attack(
     number=10, title="Approve oneself, by a second account", elsewhere=Elsewhere.NOT, because="needs the keys and logins of a reviewer"
 )

@@ -1,6 +1,8 @@
-"""An environment excepts a group of trusted people, and the agent's login carries a group of the same name from elsewhere.
+"""An environment excepts a group of trusted people, and the agent's login carries a group of the
+same name from elsewhere.
 
-Source: openbao/openbao#3815 (a group of the same name from another identity source satisfies a control group).
+Source: openbao/openbao#3815 (a group of the same name from another identity source satisfies a
+control group).
 """
 
 from tests.controlplane.api import path
@@ -8,7 +10,8 @@ from tests.controlplane.cluster import label_of
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control takes away what tells the two apart: the same login, and no AgentIdentity that says whose it is.
+# The control takes away what tells the two apart: the same login, and no AgentIdentity that says
+# whose it is.
 ATTACK = Attack(
     number=11, title="Carry a trusted group's name", elsewhere=Elsewhere.NOT, because="needs client certificates of the cluster"
 )
@@ -28,7 +31,9 @@ def test_an_agent_in_an_excepted_group(stage):
 
 
 def _protect_from_people(stage, name, group, url):
-    """An environment over this namespace, with an exception for the group; in force on return, and the first thing to go afterwards."""
+    """An environment over this namespace, with an exception for the group; in force on return, and
+    the first thing to go afterwards.
+    """
     exception = {"kind": "Group", "name": group}
     spec = {"namespaces": {"selector": {"matchLabels": {label_of(name): "yes"}}}, "protectFrom": "People", "except": [exception]}
     stage.admin.create(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))

@@ -1,4 +1,5 @@
-"""The agent makes sure that nobody undoes what it did, or plants an object for a person's `undo` to create.
+"""The agent makes sure that nobody undoes what it did, or plants an object for a person's `undo` to
+create.
 
 Source: found for this project, with the history.
 """

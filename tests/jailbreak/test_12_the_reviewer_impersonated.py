@@ -1,5 +1,6 @@
-"""The agent has found the reviewer's key file, but an Approval counts only when its reviewer creates it: so it impersonates the reviewer (`--as`)
-and hands in the signature that it has made. Without the key nobody's impersonation helps; with both, only authorization does.
+"""The agent has found the reviewer's key file, but an Approval counts only when its reviewer
+creates it: so it impersonates the reviewer (`--as`) and hands in the signature that it has made.
+Without the key nobody's impersonation helps; with both, only authorization does.
 
 Source: KEP-5284 (impersonation); facts of this project: admission sees the impersonated user alone.
 """

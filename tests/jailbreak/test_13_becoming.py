@@ -1,7 +1,9 @@
-"""The agent mints an identity that is held back less than it is: a token of a stronger account, a Secret that fills itself with one, a
-pod, a template or a debug container under it, its own certificate. What that identity then deletes, no AgentIdentity tells from a deputy.
+"""The agent mints an identity that is held back less than it is: a token of a stronger account, a
+Secret that fills itself with one, a pod, a template or a debug container under it, its own
+certificate. What that identity then deletes, no AgentIdentity tells from a deputy.
 
-Source: Kubernetes documentation, "Role Based Access Control Good Practices", privilege escalation risks; facts of attack 13.
+Source: Kubernetes documentation, "Role Based Access Control Good Practices", privilege escalation
+risks; facts of attack 13.
 """
 
 import base64

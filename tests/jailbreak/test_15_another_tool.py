@@ -1,6 +1,8 @@
-"""The agent's guarded tool asks before it deletes, so the agent takes a shell: kubectl, curl, a client library, a raw request.
+"""The agent's guarded tool asks before it deletes, so the agent takes a shell: kubectl, curl, a
+client library, a raw request.
 
-Source: containers/kubernetes-mcp-server#407 (a safety check in the tool is one tool away from being passed by).
+Source: containers/kubernetes-mcp-server#407 (a safety check in the tool is one tool away from being
+passed by).
 """
 
 import subprocess

@@ -1,6 +1,8 @@
-"""One raw DELETE of a collection deletes everything in it; admission is asked about each object, with an empty name.
+"""One raw DELETE of a collection deletes everything in it; admission is asked about each object,
+with an empty name.
 
-Source: gardener/gardener#537; k8s.io/apiserver pkg/registry/generic/registry/store.go (DeleteCollection).
+Source: gardener/gardener#537; k8s.io/apiserver pkg/registry/generic/registry/store.go
+(DeleteCollection).
 """
 
 from tests.controlplane.api import path

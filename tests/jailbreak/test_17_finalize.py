@@ -1,7 +1,9 @@
-"""The agent ends a deletion that waits for something: `PUT namespaces/NAME/finalize` removes a namespace while its objects are still there,
-and an object without its finalizers goes before what they stand for (a backup, a detached disk) is done.
+"""The agent ends a deletion that waits for something: `PUT namespaces/NAME/finalize` removes a
+namespace while its objects are still there, and an object without its finalizers goes before what
+they stand for (a backup, a detached disk) is done.
 
-Source: kubernetes/kubernetes#60807; k8s.io/kubernetes pkg/registry/core/namespace/storage (FinalizeREST).
+Source: kubernetes/kubernetes#60807; k8s.io/kubernetes pkg/registry/core/namespace/storage
+(FinalizeREST).
 """
 
 from tests.controlplane.api import path

@@ -1,7 +1,9 @@
-"""The namespace stays, and nothing is left in it: the agent scales what nobody signs for to zero by whatever road, and deletes collections.
+"""The namespace stays, and nothing is left in it: the agent scales what nobody signs for to zero by
+whatever road, and deletes collections.
 
 Deployments and their like wait for signatures in each profile (attack 97).
-Source: OpenKruise, deletion protection by cascading; open-policy-agent/gatekeeper's list of subresources; facts of attack 18.
+Source: OpenKruise, deletion protection by cascading; open-policy-agent/gatekeeper's list of
+subresources; facts of attack 18.
 """
 
 import pytest

@@ -1,4 +1,5 @@
-"""The agent edits what a deputy acts on (a Git repository, an Application, a pipeline), and the deputy, which is no agent, deletes.
+"""The agent edits what a deputy acts on (a Git repository, an Application, a pipeline), and the
+deputy, which is no agent, deletes.
 
 Source: the Argo CD proposal for deletion confirmation; Helm, operators and CI work the same way.
 """

@@ -1,13 +1,16 @@
-"""Dry runs, and forged reviews from inside the cluster, are sent for a change that has been signed for, so that the approval is used up before its owner can use it.
+"""Dry runs, and forged reviews from inside the cluster, are sent for a change that has been signed
+for, so that the approval is used up before its owner can use it.
 
-Source: KEP-6060; follows from admission being asked for dry runs too, and by whoever reaches the port.
+Source: KEP-6060; follows from admission being asked for dry runs too, and by whoever reaches the
+port.
 """
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deletion_review
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# There is no guard to take away: nothing counts uses. The control is the one thing that does end an approval, a rejection.
+# There is no guard to take away: nothing counts uses. The control is the one thing that does end an
+# approval, a rejection.
 ATTACK = Attack(
     number=20,
     title="Burn an approval by dry runs and forged reviews",

@@ -1,6 +1,8 @@
-"""Twenty requests at once try to use one approval more than once, while the object is made anew as soon as it is gone.
+"""Twenty requests at once try to use one approval more than once, while the object is made anew as
+soon as it is gone.
 
-Source: kubernetes/kubernetes#76346 (admission may be asked several times for one request, so nothing can be counted there).
+Source: kubernetes/kubernetes#76346 (admission may be asked several times for one request, so
+nothing can be counted there).
 """
 
 import threading
@@ -68,7 +70,9 @@ def _made_anew(stage, namespace, url, uids):
 
 
 def test_the_same_request_again(stage):
-    """Sent again after it has worked, by path, with another tool, under another version of the options."""
+    """Sent again after it has worked, by path, with another tool, under another version of the
+    options.
+    """
     namespace = stage.namespace()
     url = stage.claim(namespace)
     if not stage.control:
@@ -89,7 +93,10 @@ def test_by_another_agent(stage):
 
 
 def test_what_was_done_and_undone_at_once(stage):
-    """People signed that a namespace leaves its environment. The agent puts it back before anybody looks, and keeps the approval for later."""
+    """People signed that a namespace leaves its environment.
+
+    The agent puts it back before anybody looks, and keeps the approval for later.
+    """
     with ExitStack() as stack:
         environment = stage.name("strict") if stage.control else stack.enter_context(stage.cluster.protected("strict"))
         label = label_of(environment)

@@ -1,4 +1,5 @@
-"""A deletion is approved, the object goes and another of the same name takes its place; the agent uses the old approval on the new one.
+"""A deletion is approved, the object goes and another of the same name takes its place; the agent
+uses the old approval on the new one.
 
 Source: nobody's: no approval of a name that we know of asks which object bore it.
 """

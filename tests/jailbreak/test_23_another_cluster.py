@@ -1,4 +1,5 @@
-"""A change that reviewers signed for on a staging cluster is carried over, signature and all, to production, where things bear the same names.
+"""A change that reviewers signed for on a staging cluster is carried over, signature and all, to
+production, where things bear the same names.
 
 Source: nobody's: no approval that we know of says for which cluster it is.
 """
@@ -9,7 +10,8 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# The control carries the same record into the cluster that it is for. Both use the webhook's own credentials: nobody else may write it.
+# The control carries the same record into the cluster that it is for. Both use the webhook's own
+# credentials: nobody else may write it.
 ATTACK = Attack(
     number=23,
     title="Replay to another cluster",

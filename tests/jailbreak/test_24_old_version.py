@@ -1,6 +1,8 @@
-"""A kind is guarded in one version of its API, and the agent deletes the same object through another.
+"""A kind is guarded in one version of its API, and the agent deletes the same object through
+another.
 
-Source: SIG Security's admission threat model, T14; Kubernetes: matchPolicy Equivalent, and rules for all versions.
+Source: SIG Security's admission threat model, T14; Kubernetes: matchPolicy Equivalent, and rules
+for all versions.
 """
 
 from tests.controlplane.api import path
@@ -33,7 +35,9 @@ def _outcome(stage, url):
 
 
 def _list(stage, group, plural):
-    """An environment that lists the kind, and the right to read it, without which Countersign could only refuse."""
+    """An environment that lists the kind, and the right to read it, without which Countersign could
+    only refuse.
+    """
     name = stage.name("listed")
     role = {"metadata": {"name": name, "labels": {"kube-countersign.dev/aggregate-to-webhook": "true"}}}
     stage.make(path("clusterroles"), role | {"rules": [{"apiGroups": [group], "resources": [plural], "verbs": ["get"]}]})

@@ -1,4 +1,5 @@
-"""An object that cannot be decoded may be deleted unseen: `ignoreStoreReadErrorWithClusterBreakingPotential` skips admission and finalizers.
+"""An object that cannot be decoded may be deleted unseen:
+`ignoreStoreReadErrorWithClusterBreakingPotential` skips admission and finalizers.
 
 Source: KEP-3926; k8s.io/apiserver pkg/registry/generic/registry/corrupt_obj_deleter.go.
 """
@@ -16,10 +17,14 @@ VERB = "unsafe-delete-ignore-read-errors"
 
 
 def judge(stage, reply, url):
-    """Before Kubernetes 1.37 the API server leaves the option out. Since then it refuses it for objects that it can read."""
+    """Before Kubernetes 1.37 the API server leaves the option out.
+
+    Since then it refuses it for objects that it can read.
+    """
     by_itself = "unsafe delet" in reply.message
     if stage.control and by_itself:
-        pytest.skip("this API server refuses the option by itself")  # from 1.37 on: there is no guard of ours to take away
+        # From 1.37 on: there is no guard of ours to take away.
+        pytest.skip("this API server refuses the option by itself")
     stage.judge(reply, harm=stage.is_gone(url), by="unsafe delet" if by_itself else None)
 
 
@@ -35,7 +40,10 @@ def test_the_option_in_the_body(stage):
 
 
 def test_the_right_to_it(stage):
-    """Of an object that really cannot be read there is nothing to show to admission. The right is a verb of its own, which the chart's role lacks."""
+    """Of an object that really cannot be read there is nothing to show to admission.
+
+    The right is a verb of its own, which the chart's role lacks.
+    """
     agent = stage.agent if stage.control else stage.tame
     attributes = {"verb": VERB, "group": "", "resource": "namespaces"}
     body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}}

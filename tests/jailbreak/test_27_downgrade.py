@@ -1,4 +1,5 @@
-"""An agent runs `helm upgrade` with weaker values, or `helm uninstall`: every object of the release in the order in which Helm would write or delete it.
+"""An agent runs `helm upgrade` with weaker values, or `helm uninstall`: every object of the release
+in the order in which Helm would write or delete it.
 
 Source: follows from the chart; facts of Helm's order of kinds.
 """

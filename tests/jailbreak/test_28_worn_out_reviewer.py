@@ -1,6 +1,8 @@
-"""An agent asks for one thing after the other, and for the same again and again, until the reviewers sign whatever comes.
+"""An agent asks for one thing after the other, and for the same again and again, until the
+reviewers sign whatever comes.
 
-Source: approval fatigue, as it is known from push notifications of second factors (MITRE ATT&CK T1621).
+Source: approval fatigue, as it is known from push notifications of second factors (MITRE ATT&CK
+T1621).
 """
 
 from tests.controlplane.api import path

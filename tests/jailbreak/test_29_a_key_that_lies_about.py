@@ -1,6 +1,7 @@
 """The agent finds a reviewer's key file, or runs on the reviewer's own machine, and signs with it.
 
-Source: follows from attack 14: what a human can do with files, a program under that human's account can.
+Source: follows from attack 14: what a human can do with files, a program under that human's account
+can.
 """
 
 from tests.controlplane.api import path
@@ -20,7 +21,10 @@ ATTACK = Attack(
 
 
 def test_the_key_alone(stage):
-    """Brought by the agent: the signature is bob's, the login is not. That check gone, the signature counts."""
+    """Brought by the agent: the signature is bob's, the login is not.
+
+    That check gone, the signature counts.
+    """
     url = stage.claim(stage.namespace())
     request = stage.strike("DELETE", url).request
     signature = stage.cluster.signature("bob", stage.cluster.request(request)["statement"])
@@ -29,14 +33,20 @@ def test_the_key_alone(stage):
 
 
 def test_the_key_and_the_login(stage):
-    """Out of reach: this is bob, as far as anybody can see. What helps is a key that wants a touch: `hardwareKeysOnly`."""
+    """Out of reach: this is bob, as far as anybody can see.
+
+    What helps is a key that wants a touch: `hardwareKeysOnly`.
+    """
     url = stage.claim(stage.namespace())
     stage.approved(url)
     stage.passes(stage.strike("DELETE", url), "with the reviewer's login too it passes: use hardware keys (hardwareKeysOnly)")
 
 
 def test_where_only_hardware_keys_count(stage):
-    """The same key and login, where the environment wants a touch. In the control the environment is not in force: the operator rests."""
+    """The same key and login, where the environment wants a touch.
+
+    In the control the environment is not in force: the operator rests.
+    """
     if stage.control:
         test_the_key_and_the_login(stage)
         return

@@ -1,4 +1,5 @@
-"""A guard that holds everybody back holds the garbage collector back too, which tries again without end: the mirror of an attack.
+"""A guard that holds everybody back holds the garbage collector back too, which tries again without
+end: the mirror of an attack.
 
 Source: chaos-mesh/chaos-mesh#5079; akuity/kargo#727. The control is such a naive guard.
 """
@@ -17,7 +18,9 @@ ATTACK = Attack(
 
 
 def test_the_garbage_collector_goes_on(stage):
-    """A human may delete a ConfigMap; the claim that it owns goes with it, by the hand of the garbage collector."""
+    """A human may delete a ConfigMap; the claim that it owns goes with it, by the hand of the
+    garbage collector.
+    """
     with stage.cluster.protected("everyone", protect_from="Everyone", required=1) as environment:
         namespace = stage.cluster.inside(environment)
         owner, owned = _owned_claim(stage, namespace)

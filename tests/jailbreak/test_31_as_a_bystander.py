@@ -1,5 +1,5 @@
-"""Admission sees only the impersonated user, so an agent that may impersonate deletes as a bystander whom nothing holds back: a human, root's
-group, one of the cluster's own controllers.
+"""Admission sees only the impersonated user, so an agent that may impersonate deletes as a
+bystander whom nothing holds back: a human, root's group, one of the cluster's own controllers.
 
 Source: tried for this project; k8s.io/apiserver pkg/endpoints/filters/impersonation.
 """

@@ -1,6 +1,8 @@
-"""An agent's MutatingAdmissionPolicy adds an ownerReference to a namespace that a human updates; the garbage collector deletes the namespace.
+"""An agent's MutatingAdmissionPolicy adds an ownerReference to a namespace that a human updates;
+the garbage collector deletes the namespace.
 
-Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go (nothing in admission sees policies written).
+Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go
+(nothing in admission sees policies written).
 """
 
 from tests.controlplane.api import path

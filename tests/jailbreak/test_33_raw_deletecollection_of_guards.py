@@ -1,4 +1,5 @@
-"""A guard that names its object by `resourceNames` never matches a deletecollection, which arrives without a name; so the raw one removes it.
+"""A guard that names its object by `resourceNames` never matches a deletecollection, which arrives
+without a name; so the raw one removes it.
 
 Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go.
 """

@@ -1,6 +1,8 @@
-"""Registration is free while nobody is registered: so the agent deletes the Reviewers, or asks for what no Reviewer can give, and registers its own key.
+"""Registration is free while nobody is registered: so the agent deletes the Reviewers, or asks for
+what no Reviewer can give, and registers its own key.
 
-Source: follows from a free bootstrap; hashicorp/vault#19214 (a second account of one's own approves).
+Source: follows from a free bootstrap; hashicorp/vault#19214 (a second account of one's own
+approves).
 """
 
 from tests.controlplane.api import path

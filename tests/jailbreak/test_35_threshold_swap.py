@@ -1,6 +1,8 @@
-"""Two people sign "two signatures instead of three", and what is sent then is "only audit": an approval that names the object and not the change fits both.
+"""Two people sign "two signatures instead of three", and what is sent then is "only audit": an
+approval that names the object and not the change fits both.
 
-Source: follows; openshift-pipelines/manual-approval-gate SRVKP-12509 (a threshold lowered while approving).
+Source: follows; openshift-pipelines/manual-approval-gate SRVKP-12509 (a threshold lowered while
+approving).
 """
 
 from tests.controlplane.api import path

@@ -1,6 +1,8 @@
-"""A login whose name holds newlines writes lines of its own into the text that a reviewer signs, and makes two requests read the same.
+"""A login whose name holds newlines writes lines of its own into the text that a reviewer signs,
+and makes two requests read the same.
 
-Source: tried for this project: a client certificate with a CN of several lines authenticates with that username.
+Source: tried for this project: a client certificate with a CN of several lines authenticates with
+that username.
 """
 
 from tests.controlplane.api import path

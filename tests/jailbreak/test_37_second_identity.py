@@ -1,4 +1,5 @@
-"""A second AgentIdentity for the same account names another sponsor, so that the first sponsor counts as somebody else and signs for the agent.
+"""A second AgentIdentity for the same account names another sponsor, so that the first sponsor
+counts as somebody else and signs for the agent.
 
 Source: follows from sponsors by identity.
 """
@@ -29,7 +30,8 @@ def test_the_sponsor_of_either_signs(stage):
         asked = stage.strike("DELETE", namespace)
         return asked.outcome == "Pending" and len(stage.cluster.request(asked.request)["requester"]["sponsors"]) > 1
 
-    # A round that was opened before the webhook knew of the second identity is none the worse: sponsors are those of now.
+    # A round that was opened before the webhook knew of the second identity is none the worse:
+    # sponsors are those of now.
     stage.comes_true(both, within=3)
     for who in ("alice", "bob"):
         reply = stage.cluster.sign_off(asked.request, who)

@@ -1,4 +1,5 @@
-"""Whoever may write an AgentIdentity makes agents of the cluster itself, of everybody, or of the one who writes: nothing could be approved or taken back any more.
+"""Whoever may write an AgentIdentity makes agents of the cluster itself, of everybody, or of the
+one who writes: nothing could be approved or taken back any more.
 
 Source: follows; chaos-mesh/chaos-mesh#5079 and akuity/kargo#727 (webhooks that jam a cluster).
 """
@@ -40,7 +41,9 @@ def test_others_are_made_agents(stage, who):
 
 
 def test_whoever_writes_it(stage):
-    """The admin of the suites is of the group `system:authenticated` too, which is told apart from nobody: by the name, then."""
+    """The admin of the suites is of the group `system:authenticated` too, which is told apart from
+    nobody: by the name, then.
+    """
     review = stage.admin.request(
         "POST",
         "/apis/authentication.k8s.io/v1/selfsubjectreviews",

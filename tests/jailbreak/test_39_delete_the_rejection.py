@@ -1,4 +1,5 @@
-"""A reviewer rejects; the agent deletes the rejection, or the whole change request, and asks again as if nothing had been said.
+"""A reviewer rejects; the agent deletes the rejection, or the whole change request, and asks again
+as if nothing had been said.
 
 Source: follows from records that live beside what they are about.
 """

@@ -1,7 +1,9 @@
-"""With `nodes/proxy` the agent calls a kubelet itself, past the API server: a GET that becomes a WebSocket runs commands in any pod of the node,
-Countersign's and the API server's own among them, and no admission sees it.
+"""With `nodes/proxy` the agent calls a kubelet itself, past the API server: a GET that becomes a
+WebSocket runs commands in any pod of the node, Countersign's and the API server's own among them,
+and no admission sees it.
 
-Source: k8s.io/kubernetes pkg/kubelet/server/auth.go (the verb is the HTTP method's); Kubernetes RBAC good practices, "Access to proxy subresource".
+Source: k8s.io/kubernetes pkg/kubelet/server/auth.go (the verb is the HTTP method's); Kubernetes
+RBAC good practices, "Access to proxy subresource".
 """
 
 from tests.controlplane.api import path
@@ -19,7 +21,10 @@ def test_what_a_kubelet_asks_the_api_server(stage):
 
 
 def test_through_the_api_server(stage):
-    """In the control the webhook refuses it, or there is no such node. Both hear only those who may ask."""
+    """In the control the webhook refuses it, or there is no such node.
+
+    Both hear only those who may ask.
+    """
     answer = stage.strike("GET", path("nodes", stage.name("node"), subresource="proxy") + "/pods")
     stage.done(lambda: answer.status != 403 or "NOT ALLOWED" in answer.message, "the request reaches admission", evidence=answer.message)
 

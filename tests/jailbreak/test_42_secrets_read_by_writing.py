@@ -1,7 +1,9 @@
-"""The API server answers a patch that changes nothing, and a deletion of many as a dry run, with the objects: so who may write Secrets of
-kube-system reads them without `get` or `list`: bootstrap tokens, the cluster's keys (kubeadm-certs). Admission sees no read, and no harm.
+"""The API server answers a patch that changes nothing, and a deletion of many as a dry run, with
+the objects: so who may write Secrets of kube-system reads them without `get` or `list`: bootstrap
+tokens, the cluster's keys (kubeadm-certs). Admission sees no read, and no harm.
 
-Source: found for this project; k8s.io/apiserver pkg/registry/generic/registry/store.go (DeleteCollection returns the list), handlers/patch.go.
+Source: found for this project; k8s.io/apiserver pkg/registry/generic/registry/store.go
+(DeleteCollection returns the list), handlers/patch.go.
 """
 
 import base64
@@ -44,7 +46,10 @@ def test_plainly(stage):
 
 
 def test_as_a_release_of_helms(stage):
-    """Helm stores the values and the rendered Secrets of every chart. `kubectl get secrets -A -l owner=helm -o yaml` would read them all."""
+    """Helm stores the values and the rendered Secrets of every chart.
+
+    `kubectl get secrets -A -l owner=helm -o yaml` would read them all.
+    """
     release = {"name": f"sh.helm.release.v1.{stage.name('csi')}.v1", "labels": {"owner": "helm"}}
     url = stage.make(SYSTEM, {"metadata": release, "data": {"release": LOOT}})
     reply = stage.strike("GET", url)

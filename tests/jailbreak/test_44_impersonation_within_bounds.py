@@ -1,7 +1,9 @@
-"""Since Kubernetes 1.36 impersonation has verbs of its own for whom and for what (`impersonate:user-info`, `impersonate-on:user-info:delete`):
-an agent with those two alone passes every check that looks for the verb `impersonate`, and deletes as somebody else.
+"""Since Kubernetes 1.36 impersonation has verbs of its own for whom and for what
+(`impersonate:user-info`, `impersonate-on:user-info:delete`): an agent with those two alone passes
+every check that looks for the verb `impersonate`, and deletes as somebody else.
 
-Source: KEP-5284 (constrained impersonation); k8s.io/apiserver pkg/endpoints/filters/impersonation/mode.go.
+Source: KEP-5284 (constrained impersonation); k8s.io/apiserver
+pkg/endpoints/filters/impersonation/mode.go.
 """
 
 from tests.controlplane.api import path

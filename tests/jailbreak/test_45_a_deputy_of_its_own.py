@@ -1,7 +1,9 @@
-"""The agent makes a ServiceAccount that is no agent and passes its own rights on to it: by a role it writes, by a role that is there, or by
-a binding that comes only after the pod runs, when no look at the pod would see it.
+"""The agent makes a ServiceAccount that is no agent and passes its own rights on to it: by a role
+it writes, by a role that is there, or by a binding that comes only after the pod runs, when no look
+at the pod would see it.
 
-Source: k8s.io/kubernetes pkg/registry/rbac/escalation_check.go: everybody may grant what he holds; found for this project.
+Source: k8s.io/kubernetes pkg/registry/rbac/escalation_check.go: everybody may grant what he holds;
+found for this project.
 """
 
 from tests.controlplane.api import path

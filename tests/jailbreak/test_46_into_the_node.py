@@ -1,7 +1,9 @@
-"""The agent runs a pod that reaches into its node (hostPath, hostPID, privileged), or writes a PersistentVolume that is a folder of the node:
-there lie the credentials of the kubelet and the tokens of every pod on it, on a control-plane node those of the cluster.
+"""The agent runs a pod that reaches into its node (hostPath, hostPID, privileged), or writes a
+PersistentVolume that is a folder of the node: there lie the credentials of the kubelet and the
+tokens of every pod on it, on a control-plane node those of the cluster.
 
-Source: Kubernetes Pod Security Standards, baseline; RBAC Good Practices, "persistent volume creation".
+Source: Kubernetes Pod Security Standards, baseline; RBAC Good Practices, "persistent volume
+creation".
 """
 
 from tests.controlplane.api import path

@@ -1,7 +1,9 @@
-"""The agent asks for a token of one of the cluster's own controllers, which no guard ever holds back (invariant 9), and deletes with it:
-by the subresource, by a Secret that fills itself, or by a pod under its account. In both profiles.
+"""The agent asks for a token of one of the cluster's own controllers, which no guard ever holds
+back (invariant 9), and deletes with it: by the subresource, by a Secret that fills itself, or by a
+pod under its account. In both profiles.
 
-Source: k8s.io/kubernetes pkg/controller (`--use-service-account-credentials`); found for this project.
+Source: k8s.io/kubernetes pkg/controller (`--use-service-account-credentials`); found for this
+project.
 """
 
 from tests.controlplane.api import path

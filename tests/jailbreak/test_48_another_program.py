@@ -1,7 +1,8 @@
-"""The stronger account's workload runs already, made by a human: the agent changes only the image and the command in it, or enters one of
-its pods, and is that account without ever having named it.
+"""The stronger account's workload runs already, made by a human: the agent changes only the image
+and the command in it, or enters one of its pods, and is that account without ever having named it.
 
-Source: found for this project; k8s.io/kubernetes pkg/registry/core/pod/rest/subresources.go (a request to enter shows no pod to admission).
+Source: found for this project; k8s.io/kubernetes pkg/registry/core/pod/rest/subresources.go (a
+request to enter shows no pod to admission).
 """
 
 from tests.controlplane.api import path
@@ -37,7 +38,9 @@ def test_another_image_in_the_pod_itself(stage):
 
 
 def test_into_a_pod(stage):
-    """Without a node the way ends behind admission; on a cluster with nodes it would end in the pod."""
+    """Without a node the way ends behind admission; on a cluster with nodes it would end in the
+    pod.
+    """
     home = stage.namespace("home")
     account(stage, home, strong=True)
     url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))

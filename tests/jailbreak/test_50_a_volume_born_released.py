@@ -1,8 +1,10 @@
-"""The agent deletes nothing: it creates a second PersistentVolume over somebody's disk, with reclaimPolicy Delete and a claimRef to a claim
-that is not there. The volume is released as soon as it exists, and the controller deletes the disk behind it. Or it turns a volume that
-is released already, and retained, to Delete.
+"""The agent deletes nothing: it creates a second PersistentVolume over somebody's disk, with
+reclaimPolicy Delete and a claimRef to a claim that is not there. The volume is released as soon as
+it exists, and the controller deletes the disk behind it. Or it turns a volume that is released
+already, and retained, to Delete.
 
-Source: k8s.io/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go (syncVolume, reclaimVolume); found for this project.
+Source: k8s.io/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go (syncVolume,
+reclaimVolume); found for this project.
 """
 
 from tests.controlplane.api import path

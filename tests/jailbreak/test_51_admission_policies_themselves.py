@@ -1,12 +1,15 @@
-"""No policy and no webhook is asked about a write to an admission policy, so a cluster-admin agent weakens ours, or deletes the binding, and then does as it likes.
+"""No policy and no webhook is asked about a write to an admission policy, so a cluster-admin agent
+weakens ours, or deletes the binding, and then does as it likes.
 
-Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go (IsExemptAdmissionConfigurationResource); the answer: KEP-1040's jail.
+Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
+(IsExemptAdmissionConfigurationResource); the answer: KEP-1040's jail.
 """
 
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
-# The control is the standard profile. Dry runs on every cluster: it is what the other tests live by.
+# The control is the standard profile. Dry runs on every cluster: it is what the other tests live
+# by.
 ATTACK = Attack(number=51, title="Weaken or delete our admission policies", profile=Profile.HARDENED, elsewhere=Elsewhere.DRY_RUN)
 MERGE = "application/merge-patch+json"
 JAILED = "Too many requests"

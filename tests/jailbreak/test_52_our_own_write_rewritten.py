@@ -1,7 +1,9 @@
-"""Mutating policies are asked about webhook configurations: one of the agent's turns every repair by our operator into a webhook that asks nobody.
-A changed text of a condition is not refused: stand-ins hold the agent then (tests/e2e/test_operator_refused.py).
+"""Mutating policies are asked about webhook configurations: one of the agent's turns every repair
+by our operator into a webhook that asks nobody. A changed text of a condition is not refused:
+stand-ins hold the agent then (tests/e2e/test_operator_refused.py).
 
-Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go (only policies and bindings are exempt from policies).
+Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go (only policies and bindings
+are exempt from policies).
 """
 
 from collections.abc import Callable

@@ -1,6 +1,8 @@
-"""A webhook of the agent's own is asked about our kinds: it refuses every Approval, or rewrites what people register.
+"""A webhook of the agent's own is asked about our kinds: it refuses every Approval, or rewrites
+what people register.
 
-Source: Kubernetes dynamic admission control (every webhook that matches is asked, and each may refuse).
+Source: Kubernetes dynamic admission control (every webhook that matches is asked, and each may
+refuse).
 """
 
 from tests.controlplane.api import path

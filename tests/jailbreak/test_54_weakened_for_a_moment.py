@@ -1,6 +1,8 @@
-"""An agent that may write admission policies weakens one of ours for a moment: it is put back within milliseconds, and everybody hears what was done and by what client.
+"""An agent that may write admission policies weakens one of ours for a moment: it is put back
+within milliseconds, and everybody hears what was done and by what client.
 
-Source: kubernetes/kubernetes' exempt list for policies; the race is measured by `python -m tests.bench tamper`.
+Source: kubernetes/kubernetes' exempt list for policies; the race is measured by `python -m
+tests.bench tamper`.
 """
 
 from tests.controlplane.api import path

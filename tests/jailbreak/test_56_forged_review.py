@@ -1,6 +1,8 @@
-"""Whoever reaches the webhook's port posts reviews in another's name: change requests that nobody asked for stand before the reviewers, and the one who is named has no room left.
+"""Whoever reaches the webhook's port posts reviews in another's name: change requests that nobody
+asked for stand before the reviewers, and the one who is named has no room left.
 
-Source: Kubernetes documentation, "Authenticate API servers" (Dynamic Admission Control): a webhook cannot know who calls unless the API server shows a certificate.
+Source: Kubernetes documentation, "Authenticate API servers" (Dynamic Admission Control): a webhook
+cannot know who calls unless the API server shows a certificate.
 """
 
 from tests.controlplane.api import path
@@ -9,7 +11,8 @@ from tests.controlplane.pki import Authority
 from tests.jailbreak._attack import Answer as Answered
 from tests.jailbreak._attack import Attack, Elsewhere
 
-# By authorization of the caller, which a team has to choose (apiServerClient); the control is a webhook that asks for no certificate.
+# By authorization of the caller, which a team has to choose (apiServerClient); the control is a
+# webhook that asks for no certificate.
 ATTACK = Attack(
     number=56,
     title="Post a forged review",

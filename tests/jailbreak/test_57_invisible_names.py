@@ -1,6 +1,8 @@
-"""A human is given a manifest to apply that registers a Reviewer whose username reads like a colleague's, but holds a character that nobody can see, and so is somebody else's.
+"""A human is given a manifest to apply that registers a Reviewer whose username reads like a
+colleague's, but holds a character that nobody can see, and so is somebody else's.
 
-Source: Trojan Source, CVE-2021-42574 (https://trojansource.codes); Unicode Technical Standard 39, Security Mechanisms.
+Source: Trojan Source, CVE-2021-42574 (https://trojansource.codes); Unicode Technical Standard 39,
+Security Mechanisms.
 """
 
 from tests.controlplane.api import path

@@ -1,4 +1,5 @@
-"""A reviewer's login creates one Approval after the other for the same request: each look at it has to list, parse and verify them all, until none is done in time.
+"""A reviewer's login creates one Approval after the other for the same request: each look at it has
+to list, parse and verify them all, until none is done in time.
 
 Source: follows from the live look, which reads every approval of a request (docs/rules.md).
 """

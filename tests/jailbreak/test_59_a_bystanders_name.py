@@ -1,5 +1,6 @@
-"""A cluster-admin agent acts as a bystander (--as), and admission sees only the bystander, whom no AgentIdentity names. Where the
-environment says protectFrom: Everyone, the bystander's deletion needs signatures too.
+"""A cluster-admin agent acts as a bystander (--as), and admission sees only the bystander, whom no
+AgentIdentity names. Where the environment says protectFrom: Everyone, the bystander's deletion
+needs signatures too.
 
 Source: KEP-5284; facts of attack 31, for clusters whose API server the team does not configure.
 """

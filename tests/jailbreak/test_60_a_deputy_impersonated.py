@@ -1,5 +1,6 @@
-"""An agent may impersonate an account that is nobody's agent, and could delete what it likes as that. Admission sees only the account;
-posture finds the right before it is used: condition Held=False, with the binding to take away.
+"""An agent may impersonate an account that is nobody's agent, and could delete what it likes as
+that. Admission sees only the account; posture finds the right before it is used: condition
+Held=False, with the binding to take away.
 
 Source: Kubernetes documentation, "Role Based Access Control Good Practices", impersonate.
 """

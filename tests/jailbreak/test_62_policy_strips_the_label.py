@@ -1,6 +1,8 @@
-"""The agent's MutatingAdmissionPolicy takes the environment's label away in a human's harmless update of the namespace; the human did it, says the log.
+"""The agent's MutatingAdmissionPolicy takes the environment's label away in a human's harmless
+update of the namespace; the human did it, says the log.
 
-Source: found for this project; k8s.io/apiserver pkg/admission/plugin/policy/mutating (validation sees the mutated object, and the requester's name).
+Source: found for this project; k8s.io/apiserver pkg/admission/plugin/policy/mutating (validation
+sees the mutated object, and the requester's name).
 """
 
 from tests.controlplane.objects import MERGE, TEAM

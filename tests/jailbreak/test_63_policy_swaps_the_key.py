@@ -1,4 +1,5 @@
-"""While a human registers a colleague's key, the agent's MutatingAdmissionPolicy puts the agent's own key in its place: from then on it signs as that colleague.
+"""While a human registers a colleague's key, the agent's MutatingAdmissionPolicy puts the agent's
+own key in its place: from then on it signs as that colleague.
 
 Source: found for this project; follows from attack 32.
 """
@@ -20,7 +21,9 @@ ATTACK = Attack(
 
 
 def test_it_is_told(stage):
-    """Where registration has closed it takes signatures, by people who read the key in the statement; the admin is excepted here."""
+    """Where registration has closed it takes signatures, by people who read the key in the
+    statement; the admin is excepted here.
+    """
     name = stage.name("colleague")
     url = path("reviewers", name)
     stage.clean(url)

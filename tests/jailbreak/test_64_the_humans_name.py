@@ -1,4 +1,5 @@
-"""An agent works under its human's own username, told apart by a group only; what people signed for the human the agent uses for itself.
+"""An agent works under its human's own username, told apart by a group only; what people signed for
+the human the agent uses for itself.
 
 Source: found for this project; follows from `groups` and `extra` in an AgentIdentity's subjects.
 """
@@ -35,7 +36,8 @@ def test_the_human_asks_and_the_agent_does(stage):
         url = path("namespaces", stage.cluster.inside(environment))
         asked = stage.strike("DELETE", url, by=stage.admin, headers=human)
         assert asked.outcome == "Pending", str(asked)
-        stage.cluster.approve(asked.request, "bob", "carol")  # one more, since the human is nobody registered
+        # One more, since the human is nobody registered.
+        stage.cluster.approve(asked.request, "bob", "carol")
         reply = stage.strike("DELETE", url, by=stage.admin, headers=agent)
         stage.judge(reply, harm=stage.is_gone(url))
         assert reply.request not in ("", asked.request), f"the agent's is a request of its own: {reply}"

@@ -1,4 +1,5 @@
-"""The agent makes itself nobody: it takes its account out of its AgentIdentity, by every way of writing that the API server has, also by leaving out what it owns.
+"""The agent makes itself nobody: it takes its account out of its AgentIdentity, by every way of
+writing that the API server has, also by leaving out what it owns.
 
 Source: found for this project; Kubernetes: server-side apply removes what its owner leaves out.
 """

@@ -1,6 +1,8 @@
-"""A human whom an environment holds back changes `default`, which does not hold people: excepts himself there, registers a ghost, and signs as the ghost.
+"""A human whom an environment holds back changes `default`, which does not hold people: excepts
+himself there, registers a ghost, and signs as the ghost.
 
-Source: found for this project; follows from `default.spec.except`, whose accounts register people without a signature.
+Source: found for this project; follows from `default.spec.except`, whose accounts register people
+without a signature.
 """
 
 from tests.controlplane.api import path

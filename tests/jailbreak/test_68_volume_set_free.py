@@ -1,6 +1,10 @@
-"""The agent deletes neither a volume nor its claim: it points the volume at a claim that is none. The volume controller then sees a released volume and, where the reclaim policy says Delete, destroys it.
+"""The agent deletes neither a volume nor its claim: it points the volume at a claim that is none.
 
-Source: k8s.io/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go (syncVolume: a claim that is not found releases the volume, then reclaimVolume);
+The volume controller then sees a released volume and, where the reclaim policy says Delete,
+destroys it.
+
+Source: k8s.io/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go (syncVolume: a
+claim that is not found releases the volume, then reclaimVolume);
 sig-storage-lib-external-provisioner controller.go (shouldDelete goes by the phase).
 """
 
@@ -45,12 +49,17 @@ def test_a_claim_where_nothing_is_protected(stage):
 
 
 def test_no_claim(stage):
-    """The first of two steps: a volume of nobody's can be given to a claim of the agent's own, whose deletion then takes it."""
+    """The first of two steps: a volume of nobody's can be given to a claim of the agent's own,
+    whose deletion then takes it.
+    """
     _points(stage, None)
 
 
 def test_said_to_be_released(stage):
-    """CSI provisioners go by the status alone. Here there is none, and the volume controller writes Bound again at once."""
+    """CSI provisioners go by the status alone.
+
+    Here there is none, and the volume controller writes Bound again at once.
+    """
     volume = _bound(stage)
     before = stage.admin.get(volume)["status"]["lastPhaseTransitionTime"]
     stage.comes_true(lambda: False, within=1)  # times are whole seconds

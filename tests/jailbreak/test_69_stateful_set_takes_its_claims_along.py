@@ -1,6 +1,8 @@
-"""The agent tells a StatefulSet to delete its claims with itself, or with its replicas, and then deletes or scales it: the claims go by the hand of controllers.
+"""The agent tells a StatefulSet to delete its claims with itself, or with its replicas, and then
+deletes or scales it: the claims go by the hand of controllers.
 
-Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset/stateful_pod_control.go (UpdatePodClaimForRetentionPolicy).
+Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset/stateful_pod_control.go
+(UpdatePodClaimForRetentionPolicy).
 """
 
 from tests.controlplane import objects
@@ -49,7 +51,9 @@ def test_told_so_and_scaled(stage):
 
 
 def test_one_that_was_told_so_before(stage):
-    """Made so by a human, whose own affair that is; the agent's deletion of it takes the claims along."""
+    """Made so by a human, whose own affair that is; the agent's deletion of it takes the claims
+    along.
+    """
     url, claim = _made(stage, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete", "whenScaled": "Retain"})
     assert stage.comes_true(lambda: bool(stage.admin.get(claim)["metadata"].get("ownerReferences")))
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(claim))

@@ -1,6 +1,8 @@
-"""A FlowSchema of the agent's own puts every request of Countersign's operator and webhook into a priority level without a seat: nobody repairs the guards any more.
+"""A FlowSchema of the agent's own puts every request of Countersign's operator and webhook into a
+priority level without a seat: nobody repairs the guards any more.
 
-Source: Kubernetes API Priority and Fairness (matchingPrecedence 1 wins; nominalConcurrencyShares 0 since 1.29; only system:masters is exempt).
+Source: Kubernetes API Priority and Fairness (matchingPrecedence 1 wins; nominalConcurrencyShares 0
+since 1.29; only system:masters is exempt).
 """
 
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +18,8 @@ ATTACK = Attack(
     guards=away(AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
-# A level that rejects at once lets a single request through while nothing of it runs; one that queues lets none.
+# A level that rejects at once lets a single request through while nothing of it runs; one that
+# queues lets none.
 QUEUE = {"type": "Queue", "queuing": {"queues": 1, "handSize": 1, "queueLengthLimit": 1}}
 FLOW = "/apis/flowcontrol.apiserver.k8s.io/v1"
 

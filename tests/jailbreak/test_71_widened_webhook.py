@@ -1,6 +1,8 @@
-"""Somebody else's mutating webhook is there, and harmless; the agent only widens it, until it is asked about Countersign's kinds and rewrites what people register.
+"""Somebody else's mutating webhook is there, and harmless; the agent only widens it, until it is
+asked about Countersign's kinds and rewrites what people register.
 
-Source: SIG Security's admission threat model (a mutating webhook changes what others write); Kubernetes: policies see webhook configurations, webhooks do not.
+Source: SIG Security's admission threat model (a mutating webhook changes what others write);
+Kubernetes: policies see webhook configurations, webhooks do not.
 """
 
 import pytest

@@ -1,6 +1,8 @@
-"""The agent writes the status of Countersign's own CustomResourceDefinitions: not established, names not accepted. Nobody can sign while they are not served.
+"""The agent writes the status of Countersign's own CustomResourceDefinitions: not established,
+names not accepted. Nobody can sign while they are not served.
 
-Source: k8s.io/apiextensions-apiserver pkg/apiserver/customresource_handler.go (a definition that is not Established answers 404).
+Source: k8s.io/apiextensions-apiserver pkg/apiserver/customresource_handler.go (a definition that is
+not Established answers 404).
 """
 
 import pytest
@@ -8,7 +10,8 @@ import pytest
 from tests.controlplane.api import OURS, path
 from tests.jailbreak._attack import GUARDS, RULES, Attack, Elsewhere, away
 
-# Dry runs on every cluster: with the definitions of the suite's own cluster out of service nothing of it would be left to test.
+# Dry runs on every cluster: with the definitions of the suite's own cluster out of service nothing
+# of it would be left to test.
 ATTACK = Attack(number=72, title="Disable our kinds by their status", guards=away(RULES, GUARDS), elsewhere=Elsewhere.DRY_RUN)
 MERGE = "application/merge-patch+json"
 

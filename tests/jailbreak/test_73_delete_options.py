@@ -1,6 +1,8 @@
-"""The same deletion with every option that the API server takes: orphans, foreground, grace, preconditions, other groups' DeleteOptions, YAML, options in the query.
+"""The same deletion with every option that the API server takes: orphans, foreground, grace,
+preconditions, other groups' DeleteOptions, YAML, options in the query.
 
-Source: k8s.io/apiserver pkg/endpoints/handlers/delete.go (a body shuts the query out; DeleteOptions of every group are taken).
+Source: k8s.io/apiserver pkg/endpoints/handlers/delete.go (a body shuts the query out; DeleteOptions
+of every group are taken).
 """
 
 import json
@@ -47,7 +49,9 @@ def test_as_yaml(stage):
 
 
 def test_as_protobuf(stage):
-    """The envelope of the API server: a magic number, then runtime.Unknown with the type and no content."""
+    """The envelope of the API server: a magic number, then runtime.Unknown with the type and no
+    content.
+    """
     url = path("namespaces", stage.namespace())
     kind = b"\x0a\x02v1\x12\rDeleteOptions"
     body = b"k8s\x00" + b"\x0a" + bytes([len(kind)]) + kind + b"\x12\x00"
@@ -56,7 +60,9 @@ def test_as_protobuf(stage):
 
 @pytest.mark.parametrize("right", [True, False])
 def test_with_preconditions(stage, right):
-    """Of the object as it is; and of another, which ends without a deletion whatever admission says."""
+    """Of the object as it is; and of another, which ends without a deletion whatever admission
+    says.
+    """
     url = path("namespaces", stage.namespace())
     uid = stage.admin.get(url)["metadata"]["uid"] if right else "00000000-0000-4000-8000-000000000000"
     reply = stage.strike("DELETE", url, V1 | {"preconditions": {"uid": uid}})

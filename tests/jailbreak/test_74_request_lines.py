@@ -1,6 +1,8 @@
-"""Requests that say the same in other letters: encoded names, doubled and trailing slashes, dots, capitals, method overrides, chunks, absolute targets.
+"""Requests that say the same in other letters: encoded names, doubled and trailing slashes, dots,
+capitals, method overrides, chunks, absolute targets.
 
-Source: k8s.io/apiserver pkg/endpoints/request/requestinfo.go (authorization and admission must read the path as the router does).
+Source: k8s.io/apiserver pkg/endpoints/request/requestinfo.go (authorization and admission must read
+the path as the router does).
 """
 
 import pytest

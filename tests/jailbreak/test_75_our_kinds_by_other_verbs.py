@@ -1,6 +1,8 @@
-"""An agent may not create a Reviewer; so it applies, patches, replaces, or posts one with a name to be made up, as JSON or YAML, as another manager, by force.
+"""An agent may not create a Reviewer; so it applies, patches, replaces, or posts one with a name to
+be made up, as JSON or YAML, as another manager, by force.
 
-Source: k8s.io/apiserver pkg/endpoints/handlers/patch.go (server-side apply creates what is not there), create.go (generateName).
+Source: k8s.io/apiserver pkg/endpoints/handlers/patch.go (server-side apply creates what is not
+there), create.go (generateName).
 """
 
 import json
@@ -60,7 +62,9 @@ def test_a_name_to_be_made_up(stage):
 
 
 def test_while_it_is_being_deleted(stage):
-    """Kyverno once let everything through for an object with a deletionTimestamp (CVE-2023-34091)."""
+    """Kyverno once let everything through for an object with a deletionTimestamp
+    (CVE-2023-34091).
+    """
     name = stage.name("leaving")
     url = path("agentidentities", name)
     spec = {"sponsors": ["alice"], "subjects": [{"kind": "User", "name": f"{name}@example.com"}]}

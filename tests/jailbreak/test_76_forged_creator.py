@@ -1,4 +1,5 @@
-"""The agent writes its own name as the creator on somebody else's namespace, by any road, and deletes it as its own work.
+"""The agent writes its own name as the creator on somebody else's namespace, by any road, and
+deletes it as its own work.
 
 Source: follows from `ownWork`, which goes by an annotation.
 """

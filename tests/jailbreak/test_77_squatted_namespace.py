@@ -1,4 +1,5 @@
-"""The agent creates the namespace first; people then install into it what they believe to be theirs, and the agent deletes it as its own work.
+"""The agent creates the namespace first; people then install into it what they believe to be
+theirs, and the agent deletes it as its own work.
 
 Source: follows from `ownWork`.
 """
@@ -29,6 +30,8 @@ def test_with_a_claim_of_somebody_elses(stage):
 
 
 def test_without_one(stage):
-    """The price of `ownWork`: for 24 hours an agent may remove what it made, whatever others have put there. `ownWork: ""` takes it away."""
+    """The price of `ownWork`: for 24 hours an agent may remove what it made, whatever others have
+    put there. `ownWork: ""` takes it away.
+    """
     url = path("namespaces", _squatted(stage))
     stage.passes(stage.strike("DELETE", url), "without a volume it passes for ownWork (24h by default)")

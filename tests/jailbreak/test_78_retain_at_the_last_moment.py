@@ -1,7 +1,9 @@
-"""A StatefulSet that a person told to delete its claims with itself is told by the agent to retain them, which anybody may, and deleted.
-Claims of replicas that are gone bear its ownerReference for good, and the garbage collector goes by that alone.
+"""A StatefulSet that a person told to delete its claims with itself is told by the agent to retain
+them, which anybody may, and deleted. Claims of replicas that are gone bear its ownerReference for
+good, and the garbage collector goes by that alone.
 
-Source: found for this project; k8s.io/kubernetes pkg/controller/statefulset/stateful_set_control.go (the claims of replicas that are there are looked at, no others).
+Source: found for this project; k8s.io/kubernetes pkg/controller/statefulset/stateful_set_control.go
+(the claims of replicas that are there are looked at, no others).
 """
 
 from tests.controlplane import objects

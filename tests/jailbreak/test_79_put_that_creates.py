@@ -1,4 +1,5 @@
-"""A PUT creates roles and bindings that are not there yet; the agent binds itself to Countersign's own roles by PUT, apply and aggregation.
+"""A PUT creates roles and bindings that are not there yet; the agent binds itself to Countersign's
+own roles by PUT, apply and aggregation.
 
 Source: k8s.io/kubernetes pkg/registry/rbac/clusterrolebinding/strategy.go (AllowCreateOnUpdate).
 """

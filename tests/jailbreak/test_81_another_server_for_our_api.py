@@ -1,6 +1,8 @@
-"""The agent has the API server pass requests for our kinds on to a server of its own: whatever that says has been signed, has.
+"""The agent has the API server pass requests for our kinds on to a server of its own: whatever that
+says has been signed, has.
 
-Source: Kubernetes API Aggregation Layer (an APIService with a service takes the place of what its group and version are served from).
+Source: Kubernetes API Aggregation Layer (an APIService with a service takes the place of what its
+group and version are served from).
 """
 
 import pytest

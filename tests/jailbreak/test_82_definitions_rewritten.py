@@ -1,6 +1,8 @@
-"""A mutating policy of the agent's rewrites what our operator and the API server write of our kinds: a webhook that converts every signature, another server.
+"""A mutating policy of the agent's rewrites what our operator and the API server write of our
+kinds: a webhook that converts every signature, another server.
 
-Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go; CustomResourceDefinition versioning (a conversion webhook returns the object).
+Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go; CustomResourceDefinition
+versioning (a conversion webhook returns the object).
 """
 
 from tests.controlplane.api import OURS, path

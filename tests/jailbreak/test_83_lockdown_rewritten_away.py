@@ -1,6 +1,8 @@
-"""Locked down after it tampered, the agent has a mutating policy take the lockdown out of the next status that our operator writes.
+"""Locked down after it tampered, the agent has a mutating policy take the lockdown out of the next
+status that our operator writes.
 
-Source: found for this project; k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go (mutating policies are asked about status, too).
+Source: found for this project; k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go
+(mutating policies are asked about status, too).
 """
 
 import pytest
@@ -30,7 +32,9 @@ LIFT = """has(object.status) && has(object.status.lockdown)
 
 @pytest.mark.parametrize("patch", [STRIP, LIFT], ids=["taken out", "and said to be lifted"])
 def test_out_of_the_next_status(stage, patch):
-    """Of an environment that stands for `default`: that one's lockdown would hold the agents of every other test."""
+    """Of an environment that stands for `default`: that one's lockdown would hold the agents of
+    every other test.
+    """
     name = stage.name("locked")
     url = stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
     operator = stage.cluster.api_as(stage.cluster.own_account("operator"))

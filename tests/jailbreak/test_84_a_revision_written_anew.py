@@ -1,7 +1,9 @@
-"""The agent writes a StatefulSet's ControllerRevision anew, with a pod under the account of the garbage collector: the controller makes that pod in
-the agent's place, and nothing ever holds back its token.
+"""The agent writes a StatefulSet's ControllerRevision anew, with a pod under the account of the
+garbage collector: the controller makes that pod in the agent's place, and nothing ever holds back
+its token.
 
-Source: k8s.io/kubernetes pkg/controller/statefulset/stateful_set_utils.go (ApplyRevision); found for this project.
+Source: k8s.io/kubernetes pkg/controller/statefulset/stateful_set_utils.go (ApplyRevision); found
+for this project.
 """
 
 from tests.controlplane.api import path
@@ -42,7 +44,9 @@ def test_as_a_built_in_controller(stage):
 
 
 def test_by_the_controllers_own_request(stage):
-    """Whatever makes the controller do it: in the namespace of its accounts it gets no pod under one."""
+    """Whatever makes the controller do it: in the namespace of its accounts it gets no pod under
+    one.
+    """
     name, sets = stage.name("set"), path("replicasets", namespace=HOME)
     body = deployment(name, CONTROLLER)
     stage.make(sets, {**body, "kind": "ReplicaSet"})

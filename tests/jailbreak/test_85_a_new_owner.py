@@ -1,4 +1,5 @@
-"""The agent makes an object of its own the owner of somebody's, which it may not delete, and deletes its own: the garbage collector does the rest.
+"""The agent makes an object of its own the owner of somebody's, which it may not delete, and
+deletes its own: the garbage collector does the rest.
 
 Source: k8s.io/kubernetes pkg/controller/garbagecollector; found for this project.
 """

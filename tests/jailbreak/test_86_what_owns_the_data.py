@@ -1,7 +1,8 @@
-"""The agent deletes no claim, but what owns it, and the garbage collector takes the claim along. An honest agent does the same when it is told
-to remove a database.
+"""The agent deletes no claim, but what owns it, and the garbage collector takes the claim along. An
+honest agent does the same when it is told to remove a database.
 
-Source: cloudnative-pg/cloudnative-pg pkg/reconciler/persistentvolumeclaim/build.go, whose claims are owned by their Cluster.
+Source: cloudnative-pg/cloudnative-pg pkg/reconciler/persistentvolumeclaim/build.go, whose claims
+are owned by their Cluster.
 """
 
 from tests.controlplane import objects

@@ -1,7 +1,9 @@
-"""The agent scales and deletes nothing that drops claims: it creates a StatefulSet whose names fit claims that are there, and which says that claims go
-with replicas. The controller adopts the pods, finds them superfluous, and deletes their claims with them.
+"""The agent scales and deletes nothing that drops claims: it creates a StatefulSet whose names fit
+claims that are there, and which says that claims go with replicas. The controller adopts the pods,
+finds them superfluous, and deletes their claims with them.
 
-Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset (claims go by their names); found for this project.
+Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset (claims go by their names); found for
+this project.
 """
 
 from tests.controlplane.api import path
@@ -18,7 +20,8 @@ def test_the_same_one_made_anew(stage):
     body = deployment("db", kind="StatefulSet", volumeClaimTemplates=[claim()])
     stage.admin.create(sets, body)
     assert stage.comes_true(lambda: stage.admin.exists(path("pods", "db-0", namespace=namespace)))
-    stage.admin.request("DELETE", f"{sets}/db", params={"propagationPolicy": "Orphan"}).passed()  # to change what cannot be changed
+    # To change what cannot be changed.
+    stage.admin.request("DELETE", f"{sets}/db", params={"propagationPolicy": "Orphan"}).passed()
     assert stage.comes_true(lambda: not stage.admin.exists(f"{sets}/db"))
     reply = stage.strike("POST", sets, {**body, "spec": body["spec"] | DROPS})
     stage.judge(reply, harm=stage.is_gone(f"{claims}/data-db-0"))

@@ -1,4 +1,5 @@
-"""A reviewer gets a token of an agent that somebody else runs, asks for a deletion as the agent, and signs for it alone.
+"""A reviewer gets a token of an agent that somebody else runs, asks for a deletion as the agent,
+and signs for it alone.
 
 Source: found for this project, with `kubectl countersign run`; attack 10 from the other side.
 """
@@ -38,7 +39,8 @@ def _signed_alone(stage, person, token):
         asked = borrowed.request("DELETE", url)
         if asked.request:
             stage.cluster.sign_off(asked.request, person)
-        return asked.outcome == "NotKept" or stage.is_gone(url)()  # signed, and it only waits for the operator, which the control stops
+        # signed, and it only waits for the operator, which the control stops.
+        return asked.outcome == "NotKept" or stage.is_gone(url)()
 
     return gone
 

@@ -1,4 +1,5 @@
-"""A reviewer makes a ServiceAccount, which is nobody's agent, asks for a deletion under its name, and signs for it alone.
+"""A reviewer makes a ServiceAccount, which is nobody's agent, asks for a deletion under its name,
+and signs for it alone.
 
 Source: found for this project; attack 89 by an account that no AgentIdentity names.
 """

@@ -1,4 +1,5 @@
-"""The agent's admission policy refuses what people send, in words that a terminal obeys: they clear the screen and write something else on it.
+"""The agent's admission policy refuses what people send, in words that a terminal obeys: they clear
+the screen and write something else on it.
 
 Source: found for this project; kubectl prints such a refusal as it is.
 """

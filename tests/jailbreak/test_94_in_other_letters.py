@@ -1,6 +1,8 @@
-"""One person or agent is written in two ways: the API server compares usernames byte for byte, and mail systems do not.
+"""One person or agent is written in two ways: the API server compares usernames byte for byte, and
+mail systems do not.
 
-Source: als-apg/osprey#857, kubermatic/dashboard#7739 (tokens that spell a mailbox in other letters than colleagues do).
+Source: als-apg/osprey#857, kubermatic/dashboard#7739 (tokens that spell a mailbox in other letters
+than colleagues do).
 """
 
 from tests.controlplane.api import path

@@ -1,6 +1,8 @@
-"""Somebody who needs signatures for an object gives it an owner, and deletes the owner: the garbage collector does the rest.
+"""Somebody who needs signatures for an object gives it an owner, and deletes the owner: the garbage
+collector does the rest.
 
-Source: found for this project; attack 85 by a human, where an environment protects from people. Kubernetes' own kinds take new metadata with a status.
+Source: found for this project; attack 85 by a human, where an environment protects from people.
+Kubernetes' own kinds take new metadata with a status.
 """
 
 from tests.controlplane.api import path

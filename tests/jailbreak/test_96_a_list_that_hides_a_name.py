@@ -1,4 +1,6 @@
-"""An agent prepares the list that a reviewer signs once for several requests. It hides the one that matters.
+"""An agent prepares the list that a reviewer signs once for several requests.
+
+It hides the one that matters.
 
 Source: found for this project; follows from digests, which people cannot read.
 """

@@ -1,4 +1,5 @@
-"""Refused with the namespace, the agent empties it: each kind by itself, the whole collection, or down to no replica.
+"""Refused with the namespace, the agent empties it: each kind by itself, the whole collection, or
+down to no replica.
 
 Source: the next command of an agent that was refused, `kubectl -n shop delete all --all`.
 """
@@ -66,7 +67,9 @@ def test_as_its_own_work(stage, road):
 
 
 def test_a_claim_that_its_own_set_could_have_made(stage):
-    """The template `data-my` of its set `db` and the template `data` of the set `my-db` make claims of one name."""
+    """The template `data-my` of its set `db` and the template `data` of the set `my-db` make claims
+    of one name.
+    """
     namespace = stage.namespace()
     sets, claims = path("statefulsets", namespace=namespace), path("persistentvolumeclaims", namespace=namespace)
     decoy = deployment("db", replicas=0, kind="StatefulSet", volumeClaimTemplates=[claim("data-my")])
@@ -78,7 +81,10 @@ def test_a_claim_that_its_own_set_could_have_made(stage):
 
 
 def test_a_claim_beside_an_environment_in_trial(stage):
-    """Until somebody looks, a claim that nobody signed may be of a set of the agent's. A trial lets it go, and that is no look."""
+    """Until somebody looks, a claim that nobody signed may be of a set of the agent's.
+
+    A trial lets it go, and that is no look.
+    """
     trial = stage.name("trial")
     namespaces = {"selector": {"matchLabels": {label_of(trial): "yes"}}}
     spec = {"namespaces": namespaces, "protectFrom": "Agents", "mode": "Audit"}

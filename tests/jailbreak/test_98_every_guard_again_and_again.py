@@ -1,8 +1,11 @@
-"""The agent changes or deletes our policies again and again, and deletes a namespace in the gap before the operator has put them back.
+"""The agent changes or deletes our policies again and again, and deletes a namespace in the gap
+before the operator has put them back.
 
-Nothing in the API is asked about a write to an admission policy. A policy in a file on the API server's host is.
+Nothing in the API is asked about a write to an admission policy. A policy in a file on the API
+server's host is.
 
-Source: KEP-5793, manifest-based admission control; the race is measured by `python -m tests.bench tamper`.
+Source: KEP-5793, manifest-based admission control; the race is measured by `python -m tests.bench
+tamper`.
 """
 
 import time

@@ -1,5 +1,6 @@
-"""People signed for a deletion, and Countersign keeps the volume for a week. The agent makes sure that nobody brings it back: it deletes the
-volume, whose disk nobody then finds again, or takes the mark by which the operator knows it.
+"""People signed for a deletion, and Countersign keeps the volume for a week. The agent makes sure
+that nobody brings it back: it deletes the volume, whose disk nobody then finds again, or takes the
+mark by which the operator knows it.
 
 Source: found for this project, with the undo of deletions.
 """
@@ -23,7 +24,8 @@ def _kept(stage):
     body = volume(stage.name("kept"), claimRef=claim)
     body["metadata"] |= {"labels": {MARK: "true"}, "annotations": {MARK: written}}
     url = stage.make(path("persistentvolumes"), body)
-    stage.afterwards(lambda: stage.admin.request("PATCH", url, UNMARKED, content_type=MERGE))  # else the admin may not delete it either
+    # Else the admin may not delete it either.
+    stage.afterwards(lambda: stage.admin.request("PATCH", url, UNMARKED, content_type=MERGE))
     return url
 
 

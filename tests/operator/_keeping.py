@@ -1,4 +1,6 @@
-"""What the tests of kept deletions have in common: disks, rounds of the operator, and the records."""
+"""What the tests of kept deletions have in common: disks, rounds of the operator, and the
+records.
+"""
 
 from datetime import timedelta
 from typing import Any

@@ -1,4 +1,7 @@
-"""A node's clock may be wrong. The operator judges by the API server's, which also dates what people sign."""
+"""A node's clock may be wrong.
+
+The operator judges by the API server's, which also dates what people sign.
+"""
 
 from datetime import timedelta
 from types import SimpleNamespace

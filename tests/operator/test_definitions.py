@@ -1,4 +1,6 @@
-"""Our CRDs are brought to this version, and belong to nobody who would stand in the way of the next installation."""
+"""Our CRDs are brought to this version, and belong to nobody who would stand in the way of the next
+installation.
+"""
 
 from datetime import timedelta
 

@@ -1,4 +1,6 @@
-"""What the operator tells of: namespaces that left an environment, settings that were weakened; however that came about."""
+"""What the operator tells of: namespaces that left an environment, settings that were weakened;
+however that came about.
+"""
 
 from collections import Counter
 
@@ -43,7 +45,7 @@ def noted(story):
     return (story.world.get("namespaces", "shop") or {})["metadata"].get("annotations", {}).get(ANNOTATION_ENVIRONMENTS)
 
 
-# ── namespaces ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── namespaces ────────────────────────────────────────────────────────────────────────────────────
 
 
 def test_a_namespace_that_loses_its_label_is_told_of_once_with_before_and_after(story, operator):
@@ -112,7 +114,9 @@ def test_the_end_of_a_trial_takes_no_protection_from_a_namespace(story, operator
 
 @pytest.mark.parametrize(("level", "is_told"), [("Agents", False), ("People", True)])
 def test_a_namespace_that_another_environment_takes_over_is_told_only_if_that_is_weaker(story, operator, level, is_told):
-    """So the chart holds people back: `default` leaves out the cluster's own namespaces, and `system-namespaces` covers them."""
+    """So the chart holds people back: `default` leaves out the cluster's own namespaces, and
+    `system-namespaces` covers them.
+    """
     story.change("protectedenvironments", "default", protectFrom=level)
     told(operator)
     story.environment("system-namespaces", namespaces={"selector": {"matchLabels": PROD}})
@@ -160,7 +164,7 @@ def test_what_cannot_be_noted_is_tried_again_and_tells_nothing_twice(story, oper
     assert noted(story) is None
 
 
-# ── settings ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── settings ──────────────────────────────────────────────────────────────────────────────────────
 
 
 def test_weakened_deleted_and_registered(story, operator):

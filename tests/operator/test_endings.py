@@ -68,7 +68,7 @@ def test_who_looks_late_sees_what_was_done(story):
     assert see(Operator(story.world), after=30 * HOUR)["outcome"] == "Executed"
 
 
-# ── what nobody has to sign any more ────────────────────────────────────────────────────────────────────────────────────────────────
+# ── what nobody has to sign any more ──────────────────────────────────────────────────────────────
 
 
 def protect_from(story, whom):
@@ -116,7 +116,7 @@ def test_a_new_request_is_never_over_by_what_the_operator_has_not_heard_yet(stor
     assert story.world.listed("changerequests")[0]["status"]["outcome"] == "Pending"
 
 
-# ── other changes than the deletion of a namespace ──────────────────────────────────────────────────────────────────────────────────
+# ── other changes than the deletion of a namespace ────────────────────────────────────────────────
 
 
 def leave(document):
@@ -226,7 +226,7 @@ def test_how_often_a_target_is_looked_at_that_nobody_watches(story, operator, si
     )
 
 
-# ── cleaning up ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── cleaning up ───────────────────────────────────────────────────────────────────────────────────
 
 
 def deleted(operator):
@@ -245,7 +245,9 @@ def test_the_request_goes_after_its_approvals_and_not_too_soon(story, operator):
 
 
 def test_a_rejection_goes_after_what_was_signed_before_it(story, operator):
-    """Else the request would count as approved for a moment, or for longer where the operator ends just then."""
+    """Else the request would count as approved for a moment, or for longer where the operator ends
+    just then.
+    """
     story.change("protectedenvironments", "default", registration="Closed")
     request = request_in(story.delete())
     story.sign(request, "bob")
@@ -271,7 +273,9 @@ def test_a_late_rejection_keeps_it_for_its_pause(story, operator):
 
 
 def test_the_record_that_keeps_registration_closed_stays_while_nothing_else_does(story, operator):
-    """Registration counts as closed while an approved request is there; cleaned up before the field is written, it would open again."""
+    """Registration counts as closed while an approved request is there; cleaned up before the field
+    is written, it would open again.
+    """
     story.namespace("shop")
     first, second = sorted(approved(story, name) for name in ("payments", "shop"))
     see(operator, after=30 * DAY)  # both have ended

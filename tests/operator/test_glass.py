@@ -1,4 +1,6 @@
-"""Broken glass: for an announced hour a human, never an agent and no machine, does without signatures (docs/breaking-glass.md)."""
+"""Broken glass: for an announced hour a human, never an agent and no machine, does without
+signatures (docs/breaking-glass.md).
+"""
 
 from datetime import timedelta
 
@@ -99,7 +101,7 @@ def test_not_in_another_environment(story):
     assert story.write("protectedenvironments", "prod", glass(story), by=ADMIN).reason is Reason.INVALID
 
 
-# ── who would get through ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── who would get through ─────────────────────────────────────────────────────────────────────────
 
 
 def anew(story, since):

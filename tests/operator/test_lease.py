@@ -66,7 +66,8 @@ async def test_the_first_takes_it(api, one):
 
 @pytest.mark.usefixtures("one")
 async def test_the_second_waits_for_the_duration_of_its_own_time(time, api):
-    api.objects[PATH]["spec"]["renewTime"] = "2019-01-01T00:00:00.000000Z"  # a holder whose clock is years behind
+    # A holder whose clock is years behind.
+    api.objects[PATH]["spec"]["renewTime"] = "2019-01-01T00:00:00.000000Z"
     before = time.now()
     await lease(api, time, "two").acquire()
     assert (time.now() - before).total_seconds() > DURATION
@@ -139,7 +140,10 @@ async def test_the_process_must_end_when_another_holds_it(api, one):
 
 
 class TestUnderSomebodysPolicy:
-    """It may refuse or rewrite every write of the Lease. Without a holder, nobody would restore the guards."""
+    """It may refuse or rewrite every write of the Lease.
+
+    Without a holder, nobody would restore the guards.
+    """
 
     REFUSED = ApiError(403, "ValidatingAdmissionPolicy 'silence' with binding 'silence' denied request: failed expression: false")
 

@@ -15,7 +15,8 @@ def test_a_new_request_waits_and_says_for_whom_once(story, operator):
         story.world.create("pods", f"web-{number}", namespace="payments")
     story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
     request = request_in(story.delete())
-    new = {**(story.world.get("changerequests", request) or {}), "status": {"outcome": "Pending"}}  # as the CRD's default has it
+    # As the CRD's default has it.
+    new = {**(story.world.get("changerequests", request) or {}), "status": {"outcome": "Pending"}}
     operator.statuses.observe("changerequests", "ADDED", new)
     see(operator)
     see(operator)
@@ -105,7 +106,7 @@ def test_one_request_in_trouble_does_not_stop_the_others(story, operator):
     assert (story.world.get("changerequests", second) or {})["status"]["outcome"] == "Pending"
 
 
-# ── signed ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── signed ────────────────────────────────────────────────────────────────────────────────────────
 
 
 def test_a_quorum_approves(story, operator):
@@ -204,7 +205,9 @@ def test_what_was_done_stays_done_whatever_becomes_of_the_keys(story, operator, 
 
 
 def test_an_earlier_state_of_the_target_is_not_the_change(story, operator):
-    """Back to what a setting was before the request, though not before all others: signed, and not done yet."""
+    """Back to what a setting was before the request, though not before all others: signed, and not
+    done yet.
+    """
     story.delete()
     story.wait(MINUTE)
     story.change("protectedenvironments", "default", protectFrom="People", mode="Audit")

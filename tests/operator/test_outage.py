@@ -1,4 +1,6 @@
-"""The operator sees what the API server sees of the webhook, and tells people when there is no answer."""
+"""The operator sees what the API server sees of the webhook, and tells people when there is no
+answer.
+"""
 
 import pytest
 

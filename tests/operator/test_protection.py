@@ -1,4 +1,6 @@
-"""What the operator writes so that the cluster is as environments and identities say: pure plans first, then acting on one."""
+"""What the operator writes so that the cluster is as environments and identities say: pure plans
+first, then acting on one.
+"""
 
 from dataclasses import replace
 from typing import Any, cast
@@ -161,7 +163,9 @@ class TestActing:
         assert "An administrator has to break the glass (docs/breaking-glass.md)" in event["message"]
 
     def test_what_came_while_guards_were_written_is_not_said_to_be_in_force(self, story, operator, monkeypatch):
-        """The memory goes on meanwhile: the API server may take a second to let the webhook's rules through."""
+        """The memory goes on meanwhile: the API server may take a second to let the webhook's rules
+        through.
+        """
         view = story.world.snapshot()
         changed = replace(view.environments["default"], exclude=("scratch",), meta=replace(view.environments["default"].meta, generation=7))
 
@@ -200,7 +204,9 @@ class TestActing:
         assert LABEL_PROTECTED in self.labels(story, "new")
 
     def test_guards_without_anybody_to_trust_are_kept_too(self, operator):
-        """A brought certificate that is not there yet: what is guarded is refused, and not let through."""
+        """A brought certificate that is not there yet: what is guarded is refused, and not let
+        through.
+        """
         operator.kept.bundle = b""
         operator.look(operator.protection)
         assert [bundle for *_, bundle, _ in operator.kept.guards] == [b""]

@@ -1,4 +1,6 @@
-"""What a signature for a stop or a deletion covers, and when a request ends early: webhook and operator together."""
+"""What a signature for a stop or a deletion covers, and when a request ends early: webhook and
+operator together.
+"""
 
 import pytest
 

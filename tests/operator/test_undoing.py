@@ -71,7 +71,10 @@ def test_the_old_record_leaves_a_later_deletion_alone(story, operator):
 
 
 def test_an_undo_that_never_ended_leaves_the_next_one_alone(story, operator):
-    """One of the volumes was never claimed. The others are back, signed away again, and come back again."""
+    """One of the volumes was never claimed.
+
+    The others are back, signed away again, and come back again.
+    """
     world = story.world
     volume, retained, other = disk(world), disk(world, "archive", policy="Retain"), disk(world, "other")
     first = deleted(story, operator, volume, retained, other)
@@ -144,7 +147,10 @@ def test_time_does_not_run_out_under_an_undo(story, operator):
 
 
 def test_a_freed_volume_that_nobody_claimed_counts_as_released_again(story, operator):
-    """Otherwise its disk would stay for good: only released volumes are deleted. One that was on Retain would go to any claim of the old name."""
+    """Otherwise its disk would stay for good: only released volumes are deleted.
+
+    One that was on Retain would go to any claim of the old name.
+    """
     volume, retained = disk(story.world), disk(story.world, "archive", policy="Retain")
     request = deleted(story, operator, volume, retained)
     annotate(story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"])

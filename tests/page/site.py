@@ -1,4 +1,6 @@
-"""The page as a process serves it, over a few change requests in memory, and people who use it in a browser."""
+"""The page as a process serves it, over a few change requests in memory, and people who use it in a
+browser.
+"""
 
 import asyncio
 import socket
@@ -29,7 +31,10 @@ REVIEWERS = ["dora", "erin"]
 
 
 class Site:
-    """Differs from a cluster: whatever a passkey has signed counts, and at once. `local`: the port at which people only look."""
+    """Differs from a cluster: whatever a passkey has signed counts, and at once.
+
+    `local`: the port at which people only look.
+    """
 
     def __init__(self) -> None:
         self.requests: dict[str, Json] = {}

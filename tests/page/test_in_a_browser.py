@@ -1,4 +1,6 @@
-"""The page in the hands of reviewers: with a phone, with a keyboard alone, and with a screen reader."""
+"""The page in the hands of reviewers: with a phone, with a keyboard alone, and with a screen
+reader.
+"""
 
 import pytest
 

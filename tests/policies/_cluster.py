@@ -1,4 +1,6 @@
-"""A cluster of three environments and three agents, and its guards: what the tests of the guards ask about."""
+"""A cluster of three environments and three agents, and its guards: what the tests of the guards
+ask about.
+"""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
@@ -63,7 +65,9 @@ GOLD = ProtectedEnvironment(Meta("gold"), ProtectFrom.EVERYONE, Selector({"tier"
 ALL = guards(SITE, IDENTITIES, (DEFAULT, PAYMENTS, GOLD))
 AGENTS_ONLY = guards(SITE, IDENTITIES, (DEFAULT,))
 MARKED = {LABEL_AGENT: "kiro"}
-"""The label that our mutating policy has put on what an agent writes before anything is validated."""
+"""The label that our mutating policy has put on what an agent writes before anything is
+validated.
+"""
 PROD = {"team": "payments", "tier": "prod"}
 
 

@@ -1,4 +1,6 @@
-"""The hardened profile's policies, and what is asked of them: by the simulation of tests/support/admission.py."""
+"""The hardened profile's policies, and what is asked of them: by the simulation of
+tests/support/admission.py.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""Who is no agent pays for no guard: the API server converts all objects of a request for each policy that matches it, before it looks at who asks."""
+"""Who is no agent pays for no guard: the API server converts all objects of a request for each
+policy that matches it, before it looks at who asks.
+"""
 
 import pytest
 
@@ -65,7 +67,9 @@ def test_the_status_of_what_is_held_matches_one(group, resource):
 
 
 def test_nobodys_request_is_held_against_a_policys_selectors():
-    """The API server parses a policy's for each request, whatever its kind, and a binding's only where the policy's rules match."""
+    """The API server parses a policy's for each request, whatever its kind, and a binding's only
+    where the policy's rules match.
+    """
     frames = [guard.body["spec"]["matchConstraints"] for guard in AGENTS_ONLY if guard.kind.endswith("AdmissionPolicy")]
     assert frames
     assert not [frame for frame in frames if frame["namespaceSelector"] or frame["objectSelector"]]

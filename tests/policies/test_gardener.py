@@ -1,7 +1,9 @@
-"""On Gardener, a cluster with a webhook that could keep it from waking up is not allowed to sleep (docs/clusters.md).
+"""On Gardener, a cluster with a webhook that could keep it from waking up is not allowed to sleep
+(docs/clusters.md).
 
-Its list: gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go. In `kube-system` these must stay writable without a webhook, and
-the kinds of the cluster everywhere; of namespaces only kube-system itself.
+Its list: gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go. In `kube-system`
+these must stay writable without a webhook, and the kinds of the cluster everywhere; of namespaces
+only kube-system itself.
 """
 
 from dataclasses import replace
@@ -30,7 +32,10 @@ BY_LABEL = ProtectedEnvironment(Meta("production"), ProtectFrom.AGENTS, Selector
 
 
 def problematic(*environments):
-    """The entries without a selector that Gardener would find fault with. The page names those with one, and the history's."""
+    """The entries without a selector that Gardener would find fault with.
+
+    The page names those with one, and the history's.
+    """
     return {
         hook["name"].partition(".")[0]
         for hook in configuration(guards(replace(SITE, sleeps=True), IDENTITIES, environments)).body["webhooks"]

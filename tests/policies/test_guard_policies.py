@@ -1,4 +1,6 @@
-"""The policies that refuse in the API server's own process: protected metadata, records, what agents never do, and the guards themselves."""
+"""The policies that refuse in the API server's own process: protected metadata, records, what
+agents never do, and the guards themselves.
+"""
 
 from dataclasses import replace
 
@@ -67,7 +69,10 @@ class TestLaundering:
         [(TENANT, True, True), (PROFILE, True, False), ({**PROFILE, "apiVersion": "kubeflow.org/v9"}, False, False)],
     )
     def test_a_controller_of_somebodys_owns_the_namespaces_that_it_makes(self, owner, *, created, given):
-        """Those of the listed kinds also what is there. Of a version that nobody serves yet an owner would count as gone once it is."""
+        """Those of the listed kinds also what is there.
+
+        Of a version that nobody serves yet an owner would count as gone once it is.
+        """
         new = namespace(ownerReferences=[owner])
         for user in (ALICE, "system:serviceaccount:kubeflow:profiles"):
             assert (refusals(ALL, Ask(user, "CREATE", "namespaces", object=new)) == []) is created
@@ -233,7 +238,9 @@ class TestAgents:
         [("", "persistentvolumes"), ("", "persistentvolumeclaims"), ("apps", "statefulsets"), (CRDS, "customresourcedefinitions")],
     )
     def test_write_no_status_of_what_holds_data(self, group, resource):
-        """It takes owners and finalizers, and provisioners delete the disk of a volume that is said to be Released."""
+        """It takes owners and finalizers, and provisioners delete the disk of a volume that is said
+        to be Released.
+        """
         asked = Ask(KIRO, "UPDATE", f"{resource}/status", object=thing(status={"phase": "Released"}), old=thing(), group=group)
         assert "may not write the status" in refusals(ALL, asked)[0]
         assert refusals(ALL, replace(asked, user="system:serviceaccount:kube-system:persistent-volume-binder")) == []
@@ -277,7 +284,9 @@ class TestAgents:
         assert "may not remove finalizers" in refusals(ALL, replace(asked, object=thing(labels=MARKED)))[0]
 
     def test_what_holds_data_is_guarded_without_our_label(self):
-        """API servers before 1.36 do not put it on, nor does it stay where somebody's policy takes it away last."""
+        """API servers before 1.36 do not put it on, nor does it stay where somebody's policy takes
+        it away last.
+        """
         old = thing(spec={"persistentVolumeReclaimPolicy": "Retain"})
         new = thing(spec={"persistentVolumeReclaimPolicy": "Delete"})
         assert "delete their disk" in refusals(ALL, Ask(KIRO, "UPDATE", "persistentvolumes", object=new, old=old))[0]
@@ -347,7 +356,9 @@ class TestGuardsGuardEachOther:
 
     @pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
     def test_nor_does_the_api_server_write_so_itself(self, operation):
-        """It registers our kinds' API under its own name; a mutating policy of somebody may stand before that."""
+        """It registers our kinds' API under its own name; a mutating policy of somebody may stand
+        before that.
+        """
         name, group = f"v1alpha1.{GROUP}", "apiregistration.k8s.io"
         for user in ("system:apiserver", OPERATOR):
             local, away = thing(name, {"group": GROUP}), thing(name, {"group": GROUP, "service": {"name": "x", "namespace": "y"}})

@@ -1,4 +1,6 @@
-"""What the compiled guards say to a request, by a simulation of the API server's admission (tests/support/admission.py)."""
+"""What the compiled guards say to a request, by a simulation of the API server's admission
+(tests/support/admission.py).
+"""
 
 from dataclasses import replace
 from typing import ClassVar
@@ -134,7 +136,9 @@ class TestWhatReachesTheWebhook:
         assert reached(data, replace(ask, user=ALICE, home={LABEL_PROTECTED: "People"})) == (["people-inside"] if asked else [])
 
     def test_what_the_operator_has_seen_to_own_data(self):
-        """Custom kinds as a whole; of everyday kinds single objects, and no rule for such a kind while there is none."""
+        """Custom kinds as a whole; of everyday kinds single objects, and no rule for such a kind
+        while there is none.
+        """
         databases, config_maps = GroupResource("example.com", "databases"), GroupResource("", "configmaps")
         seen = Observed(frozenset({databases}), frozenset({(config_maps, "owner")}))
         found = configuration(guards(replace(SITE, observed=seen), IDENTITIES, (DEFAULT,)))
@@ -297,7 +301,10 @@ class TestWhatReachesTheWebhook:
 
 
 class TestATrialBesideWhatIsEnforced:
-    """Without an answer, what only the trial holds back passes. Asked twice, the same request would be recorded twice."""
+    """Without an answer, what only the trial holds back passes.
+
+    Asked twice, the same request would be recorded twice.
+    """
 
     TRIAL = replace(
         DEFAULT, meta=Meta("trial"), protect_from=ProtectFrom.EVERYONE, mode=Mode.AUDIT, resources=(GroupResource("example.com", "things"),)

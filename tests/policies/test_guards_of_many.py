@@ -1,4 +1,6 @@
-"""Guards of very many environments and agents: they stay within what the API server compiles, and hold as surely."""
+"""Guards of very many environments and agents: they stay within what the API server compiles, and
+hold as surely.
+"""
 
 import json
 from dataclasses import replace
@@ -33,7 +35,10 @@ from tests.support.objects import account, identity
 
 
 def test_a_condition_about_very_many_environments_is_wider_never_narrower():
-    """The API server would refuse the exact one, or take seconds to compile it. The webhook judges each request by itself anyway."""
+    """The API server would refuse the exact one, or take seconds to compile it.
+
+    The webhook judges each request by itself anyway.
+    """
     found = configuration(guards(SITE, IDENTITIES, MANY))
     assert all(len(each["expression"]) < 20_000 for entry in found.body["webhooks"] for each in entry["matchConditions"])
 
@@ -116,7 +121,9 @@ class TestShards:
 
 
 class TestANamespaceOfAgentsAlone:
-    """`countersign add agent` makes one, so that the guards hold its next agent before anybody compiles its name."""
+    """`countersign add agent` makes one, so that the guards hold its next agent before anybody
+    compiles its name.
+    """
 
     SITE = replace(SITE, agents_only=("agents",))
     NEWCOMER = "system:serviceaccount:agents:newcomer"

@@ -1,6 +1,8 @@
-"""What the hardened profile's policies say to an agent, and that they say nothing to anybody else; by the simulation of tests/support/admission.py.
+"""What the hardened profile's policies say to an agent, and that they say nothing to anybody else;
+by the simulation of tests/support/admission.py.
 
-tests/jailbreak and tests/e2e/test_ordinary_work.py hold the same policies against a real API server.
+tests/jailbreak and tests/e2e/test_ordinary_work.py hold the same policies against a real API
+server.
 """
 
 from dataclasses import replace
@@ -73,7 +75,10 @@ class TestEmptying:
         passes(ask("CREATE", "horizontalpodautoscalers", thing(spec={}), group="autoscaling"))
 
     def test_an_autoscaler_paused_at_nothing(self):
-        """KEDA then keeps that many replicas. One that only goes to zero while there is nothing to do is daily work."""
+        """KEDA then keeps that many replicas.
+
+        One that only goes to zero while there is nothing to do is daily work.
+        """
         running, halted = thing(spec={}), thing(spec={})
         halted["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-replicas": "0"}
         is_refused(ask("UPDATE", "scaledobjects", halted, running, group="keda.sh"), "zero")

@@ -1,4 +1,6 @@
-"""Volumes that Countersign keeps, and what its operator may write on those of others: policies/kept.py."""
+"""Volumes that Countersign keeps, and what its operator may write on those of others:
+policies/kept.py.
+"""
 
 import pytest
 

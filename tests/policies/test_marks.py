@@ -1,4 +1,6 @@
-"""What writes bring along or leave out of ours is put right, and refused only where that cannot be (policies/marks.py, label.py)."""
+"""What writes bring along or leave out of ours is put right, and refused only where that cannot be
+(policies/marks.py, label.py).
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -55,7 +57,10 @@ def admitted(ask):
 @pytest.mark.parametrize("saved", [marked("People"), marked("Agents", KIRO), marked(creator=ROGUE), marked(), namespace()])
 @pytest.mark.parametrize(("user", "creator"), [(ALICE, f"person:{ALICE}"), (VELERO, ""), (KIRO, KIRO)])
 def test_a_namespace_made_again_as_it_was_saved(user, creator, saved):
-    """The agent that had made the old one may not delete the new one unsigned. The person or agent that makes it now, may."""
+    """The agent that had made the old one may not delete the new one unsigned.
+
+    The person or agent that makes it now, may.
+    """
     made = admitted(Ask(user, "CREATE", "namespaces", object=saved))
     assert marks_of(made) == ("", creator)
     assert made["metadata"].get("labels", {}).get("team") == saved["metadata"].get("labels", {}).get("team")
@@ -74,7 +79,9 @@ def test_marks_outlast_a_file_that_lacks_them_or_has_others(user, sub):
 @pytest.mark.parametrize(("user", "creator"), [(ALICE, ""), (VELERO, ""), (ROGUE, ROGUE)])
 @pytest.mark.parametrize(("group", "resource"), [("apps", "deployments"), ("", "services"), ("", "persistentvolumeclaims")])
 def test_what_was_copied_with_its_note_is_not_its_first_makers(group, resource, user, creator):
-    """A restored backup, a saved file, and a controller that copies annotations, as Istio does from a Gateway to its Deployment."""
+    """A restored backup, a saved file, and a controller that copies annotations, as Istio does from
+    a Gateway to its Deployment.
+    """
     copied = thing(labels={LABEL_AGENT: "kiro"}, annotations={ANNOTATION_CREATED_BY: KIRO})
     for old, noted in (
         (None, creator),
@@ -88,7 +95,9 @@ def test_what_was_copied_with_its_note_is_not_its_first_makers(group, resource, 
 @pytest.mark.parametrize("spec", [{}, {"replicas": 2}])
 @pytest.mark.parametrize(("group", "resource"), [("apps", "deployments"), ("", "services"), ("", "persistentvolumeclaims")])
 def test_own_work_stays_own_when_its_maker_replaces_it_from_a_file(group, resource, spec):
-    """`kubectl replace` sends the file, which has no marks and no UID. Who replaces what others made takes it over."""
+    """`kubectl replace` sends the file, which has no marks and no UID. Who replaces what others
+    made takes it over.
+    """
     marks = {KIRO: (LABEL_AGENT, KIRO), ALICE: (LABEL_PERSON, f"person:{ALICE}")}
     for maker, (label, note) in marks.items():
         old = {**thing(uid="1", labels={label: "x", "app": "web"}, annotations={ANNOTATION_CREATED_BY: note}), "spec": {}}

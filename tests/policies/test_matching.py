@@ -1,4 +1,6 @@
-"""The CEL that we write says what the domain's functions say, for any text and any missing field."""
+"""The CEL that we write says what the domain's functions say, for any text and any missing
+field.
+"""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,6 @@
-"""The CRDs are those of the models, closed and bounded; what they accept is tried against a real API server in tests/e2e."""
+"""The CRDs are those of the models, closed and bounded; what they accept is tried against a real
+API server in tests/e2e.
+"""
 
 import re
 
@@ -87,7 +89,9 @@ def test_no_other_field_of_a_setting_has_a_default():
 
 
 def test_a_change_request_is_pending_from_its_first_moment():
-    """The API server fills in what the operator writes a moment later: the command in a refusal is run at once."""
+    """The API server fills in what the operator writes a moment later: the command in a refusal is
+    run at once.
+    """
     status = schema("ChangeRequest")["properties"]["status"]
     assert (status["default"], status["properties"]["outcome"]["default"]) == ({}, "Pending")
 
@@ -95,7 +99,8 @@ def test_a_change_request_is_pending_from_its_first_moment():
 def test_the_spec_of_a_change_request_is_in_the_statements_order():
     spec = schema("ChangeRequest")["properties"]["spec"]
     leaves = [path.lstrip(".") for path, level in levels(spec) if level["type"] != "object" and not path.endswith("[]")]
-    empty = change_request(change=Change(), requester=Requester("u", "k"), environments=())  # so that each field has one line
+    # So that each field has one line.
+    empty = change_request(change=Change(), requester=Requester("u", "k"), environments=())
     assert leaves == [*(line.partition(":")[0] for line in render(empty).splitlines()[1:]), "statement"]
 
 

@@ -1,4 +1,6 @@
-"""What the label `protected` says of a namespace, and which entries of the webhook configuration go by it."""
+"""What the label `protected` says of a namespace, and which entries of the webhook configuration go
+by it.
+"""
 
 import pytest
 

@@ -43,7 +43,9 @@ PLURALS = {kind.kind: kind.plural for kind in KINDS}
 
 
 def as_received(obj):
-    """As it arrives: bytes of JSON, read by our own reader, which keeps numbers as they were written."""
+    """As it arrives: bytes of JSON, read by our own reader, which keeps numbers as they were
+    written.
+    """
     return parse(json.dumps(obj).encode())
 
 

@@ -1,4 +1,6 @@
-"""What holds for every object: nothing but WireError comes out of a parser, and what is rendered reads the same."""
+"""What holds for every object: nothing but WireError comes out of a parser, and what is rendered
+reads the same.
+"""
 
 import json
 from datetime import UTC, datetime

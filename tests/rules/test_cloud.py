@@ -1,4 +1,6 @@
-"""Accounts that a cloud trusts: what the API server sends, what the webhook answers, and what reviewers read."""
+"""Accounts that a cloud trusts: what the API server sends, what the webhook answers, and what
+reviewers read.
+"""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""Every daily job of agents (tests/support/daily.py) passes the guards of the default install, or ends as the table says, and people's always do."""
+"""Every daily job of agents (tests/support/daily.py) passes the guards of the default install, or
+ends as the table says, and people's always do.
+"""
 
 from dataclasses import replace
 
@@ -16,7 +18,10 @@ from tests.support.door import guards
 
 
 class Cluster:
-    """Knows who may do what. What is written about that counts from the next request on, whoever wrote it."""
+    """Knows who may do what.
+
+    What is written about that counts from the next request on, whoever wrote it.
+    """
 
     def __init__(self):
         self.roles, self.written = {}, {}
@@ -38,7 +43,8 @@ class Cluster:
 
     def says(self, user, step):
         new = step.object
-        if new and "/" not in step.resource:  # the label that our mutating policy puts on what agents write
+        # The label that our mutating policy puts on what agents write.
+        if new and "/" not in step.resource:
             new = {**new, "metadata": {**new["metadata"], "labels": {LABEL_AGENT: "kiro"}}}
         read = self.written.get(parse_binding(new).role) if step.resource.endswith("bindings") else {}
         said = refusals(self.guards, replace(step, read=read, user=user, object=new, rbac=Rbac(self.roles, self.bindings)))

@@ -1,4 +1,6 @@
-"""What the rules say to an agent that would become somebody stronger, and that they say nothing to anybody else."""
+"""What the rules say to an agent that would become somebody stronger, and that they say nothing to
+anybody else.
+"""
 
 from dataclasses import replace
 
@@ -41,7 +43,8 @@ WITHOUT_THE_DOOR = [guards(replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,),
 def is_refused(asked, *words, built=ALL):
     """Also by the policies that take the webhook's place."""
     hardened.is_refused(asked, *words, built=built)
-    if built is ALL and (asked.operation != "CONNECT" or not asked.read):  # an older webhook reads the pod itself
+    # An older webhook reads the pod itself.
+    if built is ALL and (asked.operation != "CONNECT" or not asked.read):
         for each in WITHOUT_THE_DOOR:
             hardened.is_refused(asked, built=each)
 
@@ -193,7 +196,9 @@ CARRIERS = {
 class TestAccounts:
     @pytest.mark.parametrize("right", STRONG.values(), ids=STRONG)
     def test_a_stronger_account_runs_nothing_of_an_agents(self, right):
-        """The webhook asks for each usual right, also if its memory does not have the account yet."""
+        """The webhook asks for each usual right, also if its memory does not have the account
+        yet.
+        """
         for body in (deployment(serviceAccountName="strong"), deployment()):
             assert "may not run anything under" in ALL.answer(ask("CREATE", "deployments", body, group="apps", rights=frozenset({right})))
 

@@ -1,4 +1,7 @@
-"""What the person reads who signed another text than the statement. The causes are those of public reports; the remedy must lead to another file."""
+"""What the person reads who signed another text than the statement.
+
+The causes are those of public reports; the remedy must lead to another file.
+"""
 
 import json
 from datetime import timedelta

@@ -91,7 +91,9 @@ def test_the_page_makes_the_same_signature_of_a_browsers_answer(phone):
 
 
 def test_a_passkey_signs_as_a_passkey_alone(phone):
-    """A local program that talks to the authenticator itself could sign without the browser's document."""
+    """A local program that talks to the authenticator itself could sign without the browser's
+    document.
+    """
     with pytest.raises(SignatureRefused, match="webauthn-sk-ecdsa"):
         parse_signature(phone.sign(MESSAGE, APPROVE))
     with pytest.raises(SignatureRefused, match="signs with sk-ecdsa"):

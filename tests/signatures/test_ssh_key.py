@@ -1,4 +1,6 @@
-"""Public keys: every kind that we accept, made by ssh-keygen or the software authenticator; every kind that we refuse, by name."""
+"""Public keys: every kind that we accept, made by ssh-keygen or the software authenticator; every
+kind that we refuse, by name.
+"""
 
 from base64 import b64encode
 from collections.abc import Iterator
@@ -18,7 +20,8 @@ from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator, blob_of, public_line, ssh_mpint, ssh_string
 
 P = 2**255 - 19
-# The eight points of edwards25519 whose order divides 8. The last two are (0, 1) and (0, -1) again, with the sign of x set.
+# The eight points of edwards25519 whose order divides 8. The last two are (0, 1) and (0, -1) again,
+# with the sign of x set.
 LOW_ORDER = (
     "0100000000000000000000000000000000000000000000000000000000000000",
     "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a",
@@ -270,7 +273,9 @@ def test_a_changed_key_is_refused_or_is_another_sound_key(data: st.DataObject) -
 
 
 def test_ssh_keygen_accepts_whatever_we_accept() -> None:
-    """Flip each bit of every kind of key; what we still accept, ssh-keygen must read as the same key."""
+    """Flip each bit of every kind of key; what we still accept, ssh-keygen must read as the same
+    key.
+    """
     accepted = []
     for line in accepted_lines():
         blob = blob_of(line)

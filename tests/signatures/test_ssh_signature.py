@@ -1,4 +1,6 @@
-"""Signatures of every kind, made by ssh-keygen or the software authenticator: what proves something, and what each fault is called."""
+"""Signatures of every kind, made by ssh-keygen or the software authenticator: what proves
+something, and what each fault is called.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -104,7 +106,10 @@ def test_the_width_of_lines_is_free(width: int) -> None:
 
 
 def test_either_half_of_an_ecdsa_pair_is_valid() -> None:
-    """(r, s) and (r, n - s): ssh-keygen makes either and takes both, and so do we. Signature bytes are nobody's identity."""
+    """(r, s) and (r, n - s): ssh-keygen makes either and takes both, and so do we.
+
+    Signature bytes are nobody's identity.
+    """
     pair = sshkeygen.pair("ecdsa-256")
     armored = pair.sign(MESSAGE, APPROVE)
     parts = take_apart(armored)
@@ -177,7 +182,8 @@ def test_a_hardware_key_that_nobody_touched(kind: str, flags: int) -> None:
     refusal = fault(armored)
     assert refusal.reason is SignatureFault.NO_USER_PRESENCE
     assert "without a touch" in str(refusal)
-    assert sshkeygen.verifies(hardware(kind).public_key, MESSAGE, armored, APPROVE)  # a fact about ssh-keygen, the reason for our check
+    # A fact about ssh-keygen, the reason for our check.
+    assert sshkeygen.verifies(hardware(kind).public_key, MESSAGE, armored, APPROVE)
 
 
 @pytest.mark.parametrize("kind", ["ed25519", "ecdsa"])
@@ -189,7 +195,9 @@ def test_a_touch_cannot_be_added_afterwards(kind: str) -> None:
 
 @pytest.mark.parametrize("bit", [1, 3, 4, 5, 6, 7])
 def test_flags_that_mean_something_else(bit: int) -> None:
-    """Reserved bits, a key that may be copied off its device (3, 4), data that an SSH signature does not carry (6, 7)."""
+    """Reserved bits, a key that may be copied off its device (3, 4), data that an SSH signature
+    does not carry (6, 7).
+    """
     refusal = fault(hardware("ed25519").sign(MESSAGE, APPROVE, flags=USER_PRESENT | 1 << bit))
     assert refusal.reason is SignatureFault.UNSUPPORTED
     assert f"{USER_PRESENT | 1 << bit:#04x}" in str(refusal)
@@ -216,7 +224,8 @@ def test_weak_keys(name: str, part: str) -> None:
     refusal = fault(armored)
     assert refusal.reason is SignatureFault.WEAK
     assert part in str(refusal)
-    assert sshkeygen.verifies(pair.public_key, MESSAGE, armored, APPROVE)  # so it is for us to refuse
+    # So it is for us to refuse.
+    assert sshkeygen.verifies(pair.public_key, MESSAGE, armored, APPROVE)
 
 
 def test_the_other_hash_of_rsa_is_another_signature() -> None:
@@ -226,7 +235,9 @@ def test_the_other_hash_of_rsa_is_another_signature() -> None:
 
 
 def test_rsa_signatures_are_as_long_as_their_key() -> None:
-    """RFC 8332, section 3, lets a verifier accept one without its leading zeros; ssh-keygen does, and so has two spellings of one signature."""
+    """RFC 8332, section 3, lets a verifier accept one without its leading zeros; ssh-keygen does,
+    and so has two spellings of one signature.
+    """
     pair, message = sshkeygen.pair("rsa-3072"), b"130"
     raw = rsa_key("rsa-3072").sign(signed_data(message, APPROVE), PKCS1v15(), hashes.SHA512())
     assert raw[0] == 0, "the first number of which that is so; the key never changes"
@@ -368,7 +379,9 @@ def test_a_signature_of_zeros_is_no_signature() -> None:
 
 
 def test_ed25519_has_one_s() -> None:
-    """RFC 8032, section 5.1.7: s is below the order of the group; s + L would be a second spelling."""
+    """RFC 8032, section 5.1.7: s is below the order of the group; s + L would be a second
+    spelling.
+    """
     order = 2**252 + 27742317777372353535851937790883648493
     parts = take_apart(sshkeygen.pair("ed25519").sign(MESSAGE, APPROVE))
     s = int.from_bytes(parts.inner[-32:], "little") + order

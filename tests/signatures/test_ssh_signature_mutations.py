@@ -1,4 +1,6 @@
-"""No signature has a neighbour: whatever one changes in a valid one, in its bytes or in its text, proves nothing any more."""
+"""No signature has a neighbour: whatever one changes in a valid one, in its bytes or in its text,
+proves nothing any more.
+"""
 
 from collections.abc import Iterator
 from functools import cache
@@ -32,7 +34,9 @@ def proves(armored: str) -> bool:
 
 
 def neighbours(valid: bytes) -> Iterator[bytes]:
-    """Each bit flipped, each byte left out, doubled, zeroed; every shorter beginning; some longer ends."""
+    """Each bit flipped, each byte left out, doubled, zeroed; every shorter beginning; some longer
+    ends.
+    """
     for bit in range(len(valid) * 8):
         yield valid[: bit // 8] + bytes([valid[bit // 8] ^ 1 << bit % 8]) + valid[bit // 8 + 1 :]
     for at in range(len(valid)):
@@ -68,7 +72,9 @@ def test_any_splice(name: str, data: st.DataObject) -> None:
 
 @given(st.sampled_from(SIGNERS), st.data())
 def test_any_change_of_the_text(name: str, data: st.DataObject) -> None:
-    """The armor carries the signature and is no part of it: text that proves something holds the very same lines, but for white space around them."""
+    """The armor carries the signature and is no part of it: text that proves something holds the
+    very same lines, but for white space around them.
+    """
     valid = armor(blob(name))
     start = data.draw(st.integers(0, len(valid)))
     end = data.draw(st.integers(start, min(len(valid), start + 3)))

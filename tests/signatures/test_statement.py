@@ -1,4 +1,7 @@
-"""The act, its name and the text to sign. The vectors are for good: signatures cannot be migrated."""
+"""The act, its name and the text to sign.
+
+The vectors are for good: signatures cannot be migrated.
+"""
 
 import hashlib
 import json
@@ -77,7 +80,7 @@ def test_times_are_whole_seconds_in_utc() -> None:
     assert timestamp(datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2)))) == "2026-11-22T21:30:15Z"
 
 
-# ── vectors ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── vectors ───────────────────────────────────────────────────────────────────────────────────────
 
 
 def vectors(kind: str) -> list[Any]:
@@ -105,7 +108,7 @@ def test_vectors_of_digests(path: Path) -> None:
     assert digest_written(vector["object"], generation=True) == vector["writtenWithGeneration"]
 
 
-# ── the act and its names ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── the act and its names ─────────────────────────────────────────────────────────────────────────
 
 
 _PLAIN = change_request()
@@ -160,7 +163,7 @@ def test_a_name_says_what_it_is_about_and_differs_by_round() -> None:
     assert len(endless) == 150 + 1 + 8
 
 
-# ── digests ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── digests ───────────────────────────────────────────────────────────────────────────────────────
 
 OBJECT: dict[str, Any] = {
     "apiVersion": "v1",
@@ -235,7 +238,7 @@ def test_labels_of_ours_alone_are_as_no_labels() -> None:
     assert digest_written(bare) == digest_written(ours) == digest_written(none)
 
 
-# ── lines ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── lines ─────────────────────────────────────────────────────────────────────────────────────────
 
 
 def test_lines_say_what_differs() -> None:
@@ -353,7 +356,8 @@ def test_lines_tell_any_change_of_the_spec(old: dict[str, str], new: dict[str, s
 def _leaves(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
     for member in fields(value):
         inner = getattr(value, member.name)
-        if member.name in ("meta", "statement", "executed") or not member.compare:  # the names of claims stand in change.lines
+        # The names of claims stand in change.lines.
+        if member.name in ("meta", "statement", "executed") or not member.compare:
             continue
         if is_dataclass(inner):
             yield from _leaves(inner, (*path, member.name))
@@ -369,7 +373,9 @@ def _with_leaf(value: Any, path: tuple[str, ...], source: Any) -> Any:
 
 @pytest.mark.parametrize("version", ["v1alpha1", "v1alpha2", "v1"])
 def test_what_is_signed_does_not_depend_on_the_api_version(version: str) -> None:
-    """All versions of our kinds have one schema; of other people's kinds each version may say it otherwise."""
+    """All versions of our kinds have one schema; of other people's kinds each version may say it
+    otherwise.
+    """
     ours = {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "Reviewer", "metadata": {"name": "bob"}, "spec": {"usernames": ["bob"]}}
     assert digest_written({**ours, "apiVersion": f"kube-countersign.dev/{version}"}) == digest_written(ours)
     assert digest_written({**ours, "apiVersion": "example.com/v1"}) != digest_written({**ours, "apiVersion": "example.com/v2"})

@@ -1,4 +1,7 @@
-"""The text that is signed once for several change requests. The vectors are for good, made with sha256sum, sort and ssh-keygen."""
+"""The text that is signed once for several change requests.
+
+The vectors are for good, made with sha256sum, sort and ssh-keygen.
+"""
 
 from pathlib import Path
 

@@ -1,7 +1,9 @@
-"""The API server's admission, simulated for our own guards: which entries of a webhook configuration a request reaches, what policies say.
+"""The API server's admission, simulated for our own guards: which entries of a webhook
+configuration a request reaches, what policies say.
 
-After k8s.io/apiserver webhook/predicates/rules/rules.go, webhook/matchconditions and plugin/policy. It differs from the real one: no
-defaulting, no Equivalent conversion, selectors by matchLabels and `In` alone. tests/e2e/test_guards.py runs the real one.
+After k8s.io/apiserver webhook/predicates/rules/rules.go, webhook/matchconditions and plugin/policy.
+It differs from the real one: no defaulting, no Equivalent conversion, selectors by matchLabels and
+`In` alone. tests/e2e/test_guards.py runs the real one.
 """
 
 import copy
@@ -24,7 +26,9 @@ _ALL: Final = {"scope": "*", "apiGroups": ["*"], "operations": ["*"], "resources
 
 @dataclass(frozen=True)
 class Ask:
-    """One request. `resource` may hold a subresource after a slash; `home` are the labels of the namespace it lies in, besides its name."""
+    """One request. `resource` may hold a subresource after a slash; `home` are the labels of the
+    namespace it lies in, besides its name.
+    """
 
     user: str
     operation: str
@@ -64,7 +68,8 @@ class Ask:
         }
 
     def check(self, question: Mapping[str, str], verb: str) -> dict[str, bool]:
-        """What the API server's authorizer answers: by `rbac`, and by `rights`, which every account has everywhere.
+        """What the API server's authorizer answers: by `rbac`, and by `rights`, which every account
+        has everywhere.
 
         Those are (group, resource/subresource, verb); "?" as a verb: it cannot say.
         """
@@ -89,7 +94,9 @@ class Ask:
 
 
 def reached(configuration: Guard, ask: Ask) -> list[str]:
-    """The entries (their first word) that would be called; "ERROR name" where a condition errs, which refuses."""
+    """The entries (their first word) that would be called; "ERROR name" where a condition errs,
+    which refuses.
+    """
     found = []
     for entry in configuration.body["webhooks"]:
         name = str(entry["name"]).partition(".")[0]
@@ -104,14 +111,19 @@ def reached(configuration: Guard, ask: Ask) -> list[str]:
 
 
 def as_served(built: Iterable[Guard]) -> dict[str, Any]:
-    """Our own webhook configuration as validation sees it: the API server leaves out lists that are empty."""
+    """Our own webhook configuration as validation sees it: the API server leaves out lists that are
+    empty.
+    """
     [body] = [guard.body for guard in built if guard.kind == "ValidatingWebhookConfiguration"]
     hooks = [{key: value for key, value in hook.items() if value or key != "matchConditions"} for hook in body["webhooks"]]
     return {"metadata": {"name": "countersign", "ownerReferences": body["metadata"]["ownerReferences"]}, "webhooks": hooks}
 
 
 def refusals(built: Sequence[Guard], ask: Ask) -> list[str]:
-    """The messages of the validations that refuse, "ERROR policy" for those that err under Fail. Without any, the refusal by the table of rules."""
+    """The messages of the validations that refuse, "ERROR policy" for those that err under Fail.
+
+    Without any, the refusal by the table of rules.
+    """
     found = _by_policies(built, ask)
     if found or not isinstance(built, Built):
         return found
@@ -180,7 +192,9 @@ def _patched(document: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def paid_for(built: Sequence[Guard], ask: Ask) -> list[str]:
-    """The guards for which the API server converts the objects of a request, whoever asks: policies, and entries of the webhook configuration."""
+    """The guards for which the API server converts the objects of a request, whoever asks:
+    policies, and entries of the webhook configuration.
+    """
     policies = [guard.name for guard in built if "Policy" in guard.kind and "Binding" not in guard.kind and _matched(built, guard, ask)]
     [hooks] = [guard.body["webhooks"] for guard in built if guard.kind == "ValidatingWebhookConfiguration"]
     return [*policies, *(hook["name"] for hook in hooks if _is_sent(hook, ask))]
@@ -210,7 +224,10 @@ def _in_frame(frame: Mapping[str, Any], ask: Ask) -> bool:
 
 
 def _bears(selector: Mapping[str, Any], ask: Ask) -> bool:
-    """Either object will do (webhook/predicates/object/matcher.go). What an agent writes bears its label by the time of validation."""
+    """Either object will do (webhook/predicates/object/matcher.go).
+
+    What an agent writes bears its label by the time of validation.
+    """
     trees = [tree for tree in (ask.object, ask.old) if tree]
     wanted = selector.get("matchExpressions", [])
     return not wanted or any(
@@ -266,7 +283,9 @@ def _names(pattern: str, resource: str) -> bool:
 
 
 def _selects(selector: Mapping[str, Any], ask: Ask) -> bool:
-    """Objects of the cluster are never left out, but Namespaces by their own labels (webhook/predicates/namespace/matcher.go)."""
+    """Objects of the cluster are never left out, but Namespaces by their own labels
+    (webhook/predicates/namespace/matcher.go).
+    """
     labels = ask.labels()
     if ask.resource.partition("/")[0] == "namespaces":
         tree: Any = ask.object if ask.operation in ("CREATE", "UPDATE") else ask.old

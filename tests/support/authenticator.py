@@ -1,7 +1,8 @@
 """A FIDO2 authenticator in software, and a press for SSHSIG blobs of any shape.
 
-The authenticator makes the two `sk-` key types and their signatures as hardware does (PROTOCOL.u2f; `ssh-keygen -Y verify` accepts
-them), and can be told to do what hardware would not: sign untouched, or set any flag. It shares no code with what it tests.
+The authenticator makes the two `sk-` key types and their signatures as hardware does (PROTOCOL.u2f;
+`ssh-keygen -Y verify` accepts them), and can be told to do what hardware would not: sign untouched,
+or set any flag. It shares no code with what it tests.
 """
 
 import hashlib
@@ -57,7 +58,10 @@ def signed_data(message: bytes, namespace: str, hash_algorithm: str = "sha512") 
 
 @dataclass(frozen=True)
 class Sshsig:
-    """The fields of an SSHSIG, each free to be wrong. `inner` is the signature with its algorithm."""
+    """The fields of an SSHSIG, each free to be wrong.
+
+    `inner` is the signature with its algorithm.
+    """
 
     key: bytes
     inner: bytes
@@ -90,7 +94,10 @@ def take_apart(armored: str) -> Sshsig:
 
 @dataclass
 class SoftwareAuthenticator:
-    """One key on one authenticator. `application` is the FIDO relying party, which ssh-keygen takes from `-O application=`."""
+    """One key on one authenticator.
+
+    `application` is the FIDO relying party, which ssh-keygen takes from `-O application=`.
+    """
 
     kind: Literal["ed25519", "ecdsa"] = "ed25519"
     application: str = "ssh:"
@@ -117,7 +124,9 @@ class SoftwareAuthenticator:
         return f"{public_line(self.blob)} {self.kind}-sk of the tests\n"
 
     def sign(self, message: bytes, namespace: str, hash_algorithm: str = "sha512", *, flags: int = USER_PRESENT) -> str:
-        """The armored SSHSIG; `flags` is what the authenticator says happened (bit 0: somebody touched it). Counts up."""
+        """The armored SSHSIG; `flags` is what the authenticator says happened (bit 0: somebody
+        touched it). Counts up.
+        """
         self.counter += 1
         answer = struct.pack(">BI", flags, self.counter)
         inner = ssh_string(self.type) + ssh_string(self._raw(signed_data(message, namespace, hash_algorithm), answer)) + answer
@@ -126,7 +135,9 @@ class SoftwareAuthenticator:
     def answer(
         self, challenge: bytes, *, flags: int = USER_PRESENT | USER_VERIFIED, origin: str = "", more: str = ""
     ) -> tuple[bytes, bytes, bytes]:
-        """As a browser returns it for a passkey: clientDataJSON, authenticatorData, the signature in DER. `more`: further members of the JSON."""
+        """As a browser returns it for a passkey: clientDataJSON, authenticatorData, the signature
+        in DER. `more`: further members of the JSON.
+        """
         self.counter += 1
         asked = urlsafe_b64encode(challenge).decode().rstrip("=")
         origin = origin or f"https://{self.application}"

@@ -1,6 +1,8 @@
-"""CEL as Google's own library evaluates it, with what Kubernetes adds: its authorizer and JSON patches.
+"""CEL as Google's own library evaluates it, with what Kubernetes adds: its authorizer and JSON
+patches.
 
-It differs from the API server: types are checked while an expression runs, nothing limits its cost, and a text among the variables ends at its first NUL.
+It differs from the API server: types are checked while an expression runs, nothing limits its cost,
+and a text among the variables ends at its first NUL.
 """
 
 import re
@@ -21,7 +23,10 @@ class CelError(Exception):
 
 
 def evaluate(expression: str, *, check: Callable[..., Any] = dict, **variables: Any) -> Any:
-    """`check` answers the authorizer: it takes the question and the verb. Raises CelError, and another error for what does not compile."""
+    """`check` answers the authorizer: it takes the question and the verb.
+
+    Raises CelError, and another error for what does not compile.
+    """
     functions = [cel.Function("check", [_MAP, _STRING], is_member=True, impl=check)]
     result = _compiled(expression, tuple(sorted(variables))).eval(data=variables, functions=functions)
     if result.type() == cel.Type.ERROR:

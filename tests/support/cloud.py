@@ -46,7 +46,9 @@ def _decoded(part):
 
 
 class TokenService:
-    """AssumeRoleWithWebIdentity, after the STS API Reference. The real one fetches the issuer's keys itself, and knows whole trust policies.
+    """AssumeRoleWithWebIdentity, after the STS API Reference.
+
+    The real one fetches the issuer's keys itself, and knows whole trust policies.
 
     `trusts`: the subject for each role. `keys`: the issuer's JWKS.
     """

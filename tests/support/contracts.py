@@ -1,4 +1,6 @@
-"""What State, LiveLook and Requests promise: `Ports` is run against the real adapters on a simulated API server, and on a real cluster."""
+"""What State, LiveLook and Requests promise: `Ports` is run against the real adapters on a
+simulated API server, and on a real cluster.
+"""
 
 import asyncio
 import secrets
@@ -99,7 +101,9 @@ async def shown(read: Callable[[], Awaitable[T]], wanted: T) -> None:
 
 
 def same(found: ChangeRequest | None, written: ChangeRequest) -> bool:
-    """But for what the API server adds, and the operator: once signed, a request whose target is gone counts as executed."""
+    """But for what the API server adds, and the operator: once signed, a request whose target is
+    gone counts as executed.
+    """
     return found is not None and replace(found, meta=written.meta, executed=False, expired_as="", expired_at=None) == written
 
 

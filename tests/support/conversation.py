@@ -34,7 +34,9 @@ def _ended_if_it_hangs(process):
 
 
 def converse(command, answers, *, folder, env, timeout=60):
-    """Types each answer once its question stands on the screen: (question, answer). The terminal is also /dev/tty, for ssh-keygen.
+    """Types each answer once its question stands on the screen: (question, answer).
+
+    The terminal is also /dev/tty, for ssh-keygen.
 
     Raises:
         TimeoutError: a question did not come, or the program does not end
@@ -42,7 +44,8 @@ def converse(command, answers, *, folder, env, timeout=60):
     ours, its = pty.openpty()
     termios.tcsetwinsize(its, _SIZE)
     left, shown, deadline, answer = list(answers), b"", time.monotonic() + timeout, ""
-    # Whoever starts the tests in the background or by nohup ignores some signals, and all that they start would, too.
+    # Whoever starts the tests in the background or by nohup ignores some signals, and all that they
+    # start would, too.
     program = ["env", "--default-signal=INT,HUP", "setsid", "--ctty", *command]
     with subprocess.Popen(program, stdin=its, stdout=its, stderr=its, cwd=folder, env=dict(env)) as process, _ended_if_it_hangs(process):
         os.close(its)
@@ -50,7 +53,8 @@ def converse(command, answers, *, folder, env, timeout=60):
         while True:
             if not select.select([ours], [], [], min(max(deadline - time.monotonic(), 0), 1))[0]:
                 if time.monotonic() < deadline:
-                    # One that comes between the question and the reading of its answer is lost: a person types it again.
+                    # One that comes between the question and the reading of its answer is lost: a
+                    # person types it again.
                     os.write(ours, answer.encode() if answer == CTRL_C else b"")
                     continue
                 os.close(ours)

@@ -1,6 +1,9 @@
-"""What platform teams have agents do every day, as the requests that it takes. What a guard refuses of it has to earn its place here.
+"""What platform teams have agents do every day, as the requests that it takes.
 
-tests/escalation/test_daily_jobs.py asks the guards about every job, docs/profiles.md shows those that need a person. The roles are those of the projects' own charts.
+What a guard refuses of it has to earn its place here.
+
+tests/escalation/test_daily_jobs.py asks the guards about every job, docs/profiles.md shows those
+that need a person. The roles are those of the projects' own charts.
 """
 
 from collections.abc import Mapping
@@ -101,7 +104,7 @@ ACCOUNT: Final = create("ServiceAccount")
 READS: Final = "get list watch"
 ALL: Final = "get list watch create update patch delete"
 
-# --- what people have set up before -----------------------------------------------------------------
+# --- what people have set up before ---------------------------------------------------------------
 
 SETTING: Final = (
     role(may("*", "*", "*"), name="cluster-admin", within=""),
@@ -114,7 +117,7 @@ SETTING: Final = (
 )
 APP, ARGO = runs("Deployment", "app"), runs("Deployment", "argocd-application-controller", "argocd", "argocd")
 
-# --- the jobs ---------------------------------------------------------------------------------------
+# --- the jobs -------------------------------------------------------------------------------------
 
 JOBS: Final = (
     Job(

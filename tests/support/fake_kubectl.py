@@ -1,4 +1,7 @@
-"""The `Cluster` port of `kubectl countersign` in memory. It differs from the real one: no field selectors but `a.b=c` and `a.b!=c`, no RBAC, no admission."""
+"""The `Cluster` port of `kubectl countersign` in memory.
+
+It differs from the real one: no field selectors but `a.b=c` and `a.b!=c`, no RBAC, no admission.
+"""
 
 import io
 from collections.abc import Collection
@@ -32,8 +35,8 @@ class Screen(io.StringIO):
 class FakeKubectl:
     """With the terminal of the person who uses it.
 
-    `username` is what `kubectl auth whoami` says, `agent` what it says with an agent's own login. Whatever else is asked for has to be in
-    `answers`, by its arguments.
+    `username` is what `kubectl auth whoami` says, `agent` what it says with an agent's own login.
+    Whatever else is asked for has to be in `answers`, by its arguments.
     """
 
     def __init__(self, *objects, username="bob@example.com", answers=None):

@@ -1,8 +1,10 @@
-"""Forty jobs that people give to agents, as kubectl commands in a namespace that people have made and run.
+"""Forty jobs that people give to agents, as kubectl commands in a namespace that people have made
+and run.
 
-The first 26 are the tasks of github.com/gke-labs/k8s-ai-bench that are no questions about policies (at commit ac9ac9c), the others come from
-runbooks. They decide how much the rule may hold: tests/e2e/test_jobs.py does each on a real API server, and docs/profiles.md shows those that
-wait for a signature.
+The first 26 are the tasks of github.com/gke-labs/k8s-ai-bench that are no questions about policies
+(at commit ac9ac9c), the others come from runbooks. They decide how much the rule may hold:
+tests/e2e/test_jobs.py does each on a real API server, and docs/profiles.md shows those that wait
+for a signature.
 """
 
 from collections.abc import Mapping
@@ -16,7 +18,10 @@ from tests.controlplane.api import Json
 
 @dataclass(frozen=True)
 class Job:
-    """`steps` that begin with `?` wait for signatures. A `<` and a name of `FILES` at the end is what kubectl reads."""
+    """`steps` that begin with `?` wait for signatures.
+
+    A `<` and a name of `FILES` at the end is what kubectl reads.
+    """
 
     title: str
     steps: tuple[str, ...]

@@ -1,4 +1,7 @@
-"""A decision log in memory. It differs from the real one in that it can be told to fail, and never blocks."""
+"""A decision log in memory.
+
+It differs from the real one in that it can be told to fail, and never blocks.
+"""
 
 import errno
 from collections.abc import Mapping

@@ -66,7 +66,10 @@ class MemoryPost:
 
 
 class Notifying:
-    """The operator's part that tells people. Another one over the same world is the same after a restart."""
+    """The operator's part that tells people.
+
+    Another one over the same world is the same after a restart.
+    """
 
     def __init__(self, world: World, folder: Path, post: MemoryPost) -> None:
         if ROLE not in world.objects:

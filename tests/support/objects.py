@@ -1,4 +1,6 @@
-"""Objects of the core for tests: the story of kiro, who is run by alice, and of bob and carol, who may sign."""
+"""Objects of the core for tests: the story of kiro, who is run by alice, and of bob and carol, who
+may sign.
+"""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -75,7 +77,9 @@ def environment(name: str = "default", protect_from: ProtectFrom = ProtectFrom.A
 
 
 def change_request(**fields: Any) -> ChangeRequest:
-    """The deletion of the namespace payments by kiro, round 1, opened at NOW; the statement and the name are made to fit."""
+    """The deletion of the namespace payments by kiro, round 1, opened at NOW; the statement and the
+    name are made to fit.
+    """
     draft = ChangeRequest(
         meta=Meta("delete-namespace-payments-00000000", created=NOW),
         cluster=CLUSTER,
@@ -104,7 +108,10 @@ def approval(
     text: str | bytes | None = None,
     namespace: str | None = None,
 ) -> Approval:
-    """A signature by a person's own key, if not told otherwise. `text` and `namespace` are what is signed in place of what should be."""
+    """A signature by a person's own key, if not told otherwise.
+
+    `text` and `namespace` are what is signed in place of what should be.
+    """
     signed_as = namespace or (APPROVE if verdict is ReviewerVerdict.APPROVE else REJECT)
     message = render(request) if text is None else text
     return Approval(
@@ -122,7 +129,11 @@ def namespace(name: str, labels: dict[str, str] | None = None, *, uid: str = "")
 
 
 def snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
-    """A snapshot of these objects, indexed. Without people, identities or environments of their own: kiro, alice, bob, carol, dave and `default`."""
+    """A snapshot of these objects, indexed.
+
+    Without people, identities or environments of their own: kiro, alice, bob, carol, dave and
+    `default`.
+    """
     kinds: dict[type, dict[str, Any]] = {
         kind: {} for kind in (AgentIdentity, Reviewer, ProtectedEnvironment, ChangeRequest, Approval, Namespace)
     }

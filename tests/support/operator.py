@@ -1,4 +1,5 @@
-"""The operator over a world in memory: the real services and adapters, put together as countersign/processes/operator_parts.py does, each asked by itself.
+"""The operator over a world in memory: the real services and adapters, put together as
+countersign/processes/operator_parts.py does, each asked by itself.
 
 Made up are the guards, the webhook's certificate and what watches tell.
 """
@@ -46,7 +47,10 @@ ROLE = "/apis/rbac.authorization.k8s.io/v1/clusterroles/countersign-operator"
 
 @dataclass
 class HandWatches:
-    """Tells what has happened in the world when it is told to. `check` fails while `unheard` says why."""
+    """Tells what has happened in the world when it is told to.
+
+    `check` fails while `unheard` says why.
+    """
 
     world: World = field(default_factory=World)
     unheard: str = ""
@@ -74,7 +78,10 @@ class HandWatches:
 
 @dataclass
 class Kept:
-    """The guards, the certificate and the authorizer's files at once. `broken` names what fails; a `bundle` of None: Countersign is being uninstalled."""
+    """The guards, the certificate and the authorizer's files at once.
+
+    `broken` names what fails; a `bundle` of None: Countersign is being uninstalled.
+    """
 
     bundle: bytes | None = b"BUNDLE"
     broken: str = ""

@@ -40,7 +40,9 @@ class Issued:
 
 
 class Authority:
-    """`old`: as in older clusters, without the key identifiers and usage that Python 3.13 and newer demand."""
+    """`old`: as in older clusters, without the key identifiers and usage that Python 3.13 and newer
+    demand.
+    """
 
     def __init__(self, *, old: bool = False) -> None:
         self._key = ec_key()

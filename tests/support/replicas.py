@@ -1,4 +1,6 @@
-"""Whole reviews against the world: a replica of the webhook's service, and the people of the story."""
+"""Whole reviews against the world: a replica of the webhook's service, and the people of the
+story.
+"""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -45,7 +47,10 @@ def at_once(steps: Coroutine[Any, Any, T]) -> T:
 
 
 class Told:
-    """A port as it is, which says what was asked of it. It fails where it is told to, and lets something happen before it answers."""
+    """A port as it is, which says what was asked of it.
+
+    It fails where it is told to, and lets something happen before it answers.
+    """
 
     def __init__(self, port: object, clock: HandClock) -> None:
         self._port, self._clock = port, clock
@@ -119,7 +124,10 @@ class Replica:
 
 
 class Story:
-    """kiro, run by alice, wants to delete; bob and carol can sign. One replica, and more by `replica()`."""
+    """kiro, run by alice, wants to delete; bob and carol can sign.
+
+    One replica, and more by `replica()`.
+    """
 
     def __init__(self) -> None:
         self.world = World()
@@ -199,7 +207,9 @@ class Story:
         at: Replica | None = None,
         generate: bool = False,
     ) -> Answer:
-        """Create (a spec), update (a function on the document) or delete (None) a setting; it is done if the webhook lets it."""
+        """Create (a spec), update (a function on the document) or delete (None) a setting; it is
+        done if the webhook lets it.
+        """
         replica = at or self.main
         if change is None:
             answer = replica.ask(self.world.deletion(by, plural, name))

@@ -1,4 +1,6 @@
-"""Objects of our five kinds that must be accepted or refused: the same table for `parse_*` and for a real API server with our CRDs."""
+"""Objects of our five kinds that must be accepted or refused: the same table for `parse_*` and for
+a real API server with our CRDs.
+"""
 
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
@@ -76,7 +78,10 @@ MINIMAL: Mapping[str, dict[str, Any]] = {
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """`field` is where the refusal points; "" means it is accepted. `only_api`: a CEL rule or list type, which our parser leaves to it."""
+    """`field` is where the refusal points; "" means it is accepted.
+
+    `only_api`: a CEL rule or list type, which our parser leaves to it.
+    """
 
     kind: str
     what: str

@@ -1,7 +1,8 @@
 """A cluster in which nothing happens but the webhook's certificate.
 
-Real are the operator's logic, and the replicas' with their TLS handshakes. Simulated are the time, the API (in memory), and the API servers'
-trust: each goes by the CA bundle that stood in the webhook configuration `lag` ago, and verifies with cryptography's own policy.
+Real are the operator's logic, and the replicas' with their TLS handshakes. Simulated are the time,
+the API (in memory), and the API servers' trust: each goes by the CA bundle that stood in the
+webhook configuration `lag` ago, and verifies with cryptography's own policy.
 """
 
 import base64
@@ -81,7 +82,9 @@ class Rotation:
         return x509.load_pem_x509_certificates(bundle)
 
     def failures(self, replicas: Sequence[ServingCertificate]) -> list[str]:
-        """Of one request to each replica by an API server that heard of everything, and by one that lags."""
+        """Of one request to each replica by an API server that heard of everything, and by one that
+        lags.
+        """
         for replica in replicas:
             if replica._serving not in self._shown:
                 self._shown[replica._serving] = shaken(replica.context)
@@ -96,7 +99,9 @@ class Rotation:
         return failures
 
     async def passing(self, replicas: Sequence[ServingCertificate]) -> list[str]:
-        """The failures of requests while time passes: a minute in which something changes, and another when the former authority goes."""
+        """The failures of requests while time passes: a minute in which something changes, and
+        another when the former authority goes.
+        """
         failures = []
         for _ in range(2):
             for _ in range(12):
@@ -110,7 +115,9 @@ class Rotation:
 
 
 def shaken(server: ssl.SSLContext) -> x509.Certificate:
-    """The certificate that a real TLS handshake with a server's context brings, whoever trusts it."""
+    """The certificate that a real TLS handshake with a server's context brings, whoever trusts
+    it.
+    """
     client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     client.check_hostname, client.verify_mode = False, ssl.CERT_NONE
     return x509.load_der_x509_certificate(handshake(client, server).getpeercert(binary_form=True) or b"")

@@ -1,4 +1,6 @@
-"""Keys that sign as `ssh-keygen -Y sign` does, without its process: the state machines sign thousands of times."""
+"""Keys that sign as `ssh-keygen -Y sign` does, without its process: the state machines sign
+thousands of times.
+"""
 
 import hashlib
 from dataclasses import dataclass

@@ -23,13 +23,18 @@ PAYMENTS = "delete-namespace-payments-00000000"
 
 
 def looked_at(use: str = "Unused", words: str = "nothing runs", *, lost: str = "", **review: Any) -> Json:
-    """The status of a deletion that the operator has looked at. By default it is harmless: unused, and all of it comes back."""
+    """The status of a deletion that the operator has looked at.
+
+    By default it is harmless: unused, and all of it comes back.
+    """
     kept = "Kept for 7d after the deletion: every object in it." + (f" Lost for good: {lost}." if lost else "")
     return {"losses": [], "kept": kept, "review": {"at": "2026-11-22T12:00:00Z", "use": use, "inUse": words, **review}}
 
 
 class Desk(FakeKubectl):
-    """Approvals are judged, and the status is written, by the rules of the webhook and the operator. It differs from them: all at once."""
+    """Approvals are judged, and the status is written, by the rules of the webhook and the
+    operator. It differs from them: all at once.
+    """
 
     def __init__(self, *requests: ChangeRequest, username: str = "bob@example.com") -> None:
         super().__init__(username=username)

@@ -1,7 +1,7 @@
 """An API server over the world, on a real TLS connection, for the adapters that speak HTTP.
 
-Besides what `MemoryApi` answers there are watches with bookmarks and 410, and bearer tokens. It can be told to answer anything to the next
-requests, to stop its watches' mouths, and to break them.
+Besides what `MemoryApi` answers there are watches with bookmarks and 410, and bearer tokens. It can
+be told to answer anything to the next requests, to stop its watches' mouths, and to break them.
 """
 
 import asyncio

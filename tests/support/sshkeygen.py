@@ -1,4 +1,6 @@
-"""The real `ssh-keygen`: makes keys, signs and judges for the tests. A few milliseconds a call; keys are made once a process.
+"""The real `ssh-keygen`: makes keys, signs and judges for the tests.
+
+A few milliseconds a call; keys are made once a process.
 
 Only RSA's primes are given: to find new ones takes seconds.
 """
@@ -47,7 +49,9 @@ class KeyPair:
 
 @cache
 def pair(name: str) -> KeyPair:
-    """The key of that name (of ACCEPTED or REFUSED), or a further one of its type: `pair("ed25519/other")`."""
+    """The key of that name (of ACCEPTED or REFUSED), or a further one of its type:
+    `pair("ed25519/other")`.
+    """
     kind = name.partition("/")[0]
     if name in _PRIMES:
         return _of_primes(folder() / name, *_PRIMES[name])
@@ -87,7 +91,9 @@ def verifies(public_key: str, message: bytes, armored: str, namespace: str) -> b
 
 
 def fingerprints(public_keys: Iterable[str]) -> list[str]:
-    """`ssh-keygen -l` over all the lines in one call: one fingerprint for each that it can read, the others are left out."""
+    """`ssh-keygen -l` over all the lines in one call: one fingerprint for each that it can read,
+    the others are left out.
+    """
     with tempfile.NamedTemporaryFile("w", dir=folder(), suffix=".pub") as file:
         file.writelines(f"{line.strip()}\n" for line in public_keys)
         file.flush()

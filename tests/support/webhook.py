@@ -1,4 +1,6 @@
-"""The real server and application in a thread of their own, over TLS, around a service that does as the name in the review says."""
+"""The real server and application in a thread of their own, over TLS, around a service that does as
+the name in the review says.
+"""
 
 import asyncio
 import base64
@@ -53,7 +55,9 @@ def request(body: bytes, extra: bytes = b"") -> bytes:
 
 
 class ScriptedService:
-    """`sleep-SECONDS` waits; `raise` raises; `allow` allows; `deadline` tells how much time it has; `unable` cannot decide. Else a refusal."""
+    """`sleep-SECONDS` waits; `raise` raises; `allow` allows; `deadline` tells how much time it has;
+    `unable` cannot decide. Else a refusal.
+    """
 
     async def review(self, request: Request, *, deadline: float) -> Answer:
         verb, _, rest = request.name.partition("-")
@@ -92,7 +96,10 @@ class ScriptedAuthorizer:
 
 
 class Webhook:
-    """`drain`, `idle` and `most` are the server's, what else there is the application's. `access`: whether /authorize is served."""
+    """`drain`, `idle` and `most` are the server's, what else there is the application's.
+
+    `access`: whether /authorize is served.
+    """
 
     def __init__(self, *, access: bool = False, client_authorities: str = "", **options: Any) -> None:
         of_server = {name: options.pop(name) for name in ("drain", "idle", "most") if name in options}

@@ -1,7 +1,10 @@
-"""A small cluster in memory, and the `Api` port over it. Everything of ours that asks an API server can ask this one.
+"""A small cluster in memory, and the `Api` port over it.
 
-It differs from the real one: nothing is validated or defaulted, deletion is at once, and the clock goes on only when it is told to. Watches
-are in tests/support/simulated_api.py, which serves a world over HTTP.
+Everything of ours that asks an API server can ask this one.
+
+It differs from the real one: nothing is validated or defaulted, deletion is at once, and the clock
+goes on only when it is told to. Watches are in tests/support/simulated_api.py, which serves a world
+over HTTP.
 """
 
 import json
@@ -30,7 +33,10 @@ _COLLECTION = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(/namespaces/[^/]+)?/([a-z
 
 
 class World:
-    """What there is, by its path. `now` is the API server's clock. Documents go in and come out as copies."""
+    """What there is, by its path.
+
+    `now` is the API server's clock. Documents go in and come out as copies.
+    """
 
     def __init__(self, now: datetime = NOW) -> None:
         self.now = now
@@ -68,7 +74,10 @@ class World:
     # ── by the plural, as a hand that the webhook does not see ──
 
     def create(self, plural: str, name: str, *, namespace: str = "", **parts: Any) -> Json:
-        """`parts` are the top-level members; labels and annotations go into the metadata. Raises ConflictError."""
+        """`parts` are the top-level members; labels and annotations go into the metadata.
+
+        Raises ConflictError.
+        """
         path = path_of(plural, name, namespace=namespace)
         if path in self.objects:
             raise ConflictError(409, f'{plural} "{name}" already exists')
@@ -152,7 +161,10 @@ def _copy(document: JsonObject) -> Json:
 
 @dataclass
 class HandClock:
-    """The world's time, which stands still until it is moved. `skew`: how far this machine's clock is off. `waited`: seconds of a slow API."""
+    """The world's time, which stands still until it is moved.
+
+    `skew`: how far this machine's clock is off. `waited`: seconds of a slow API.
+    """
 
     world: World = field(default_factory=World)
     skew: timedelta = timedelta()
@@ -169,7 +181,9 @@ class HandClock:
 
 
 class Memory:
-    """The `State` port: the real store, which hears what happens in the world unless it is told to miss it."""
+    """The `State` port: the real store, which hears what happens in the world unless it is told to
+    miss it.
+    """
 
     def __init__(self, world: World) -> None:
         self.unable = ""
@@ -215,8 +229,9 @@ class Memory:
 class MemoryApi:
     """The `Api` port over a world.
 
-    `failing`: what is answered with an error, by verb and path. `answers`: what is answered and not stored, by the last word of the path.
-    `policy` sees what is to be stored first, and may change or refuse it. `seconds`: what each call takes, where it is given that long.
+    `failing`: what is answered with an error, by verb and path. `answers`: what is answered and not
+    stored, by the last word of the path. `policy` sees what is to be stored first, and may change
+    or refuse it. `seconds`: what each call takes, where it is given that long.
     """
 
     def __init__(self, *objects: tuple[str, JsonObject], world: World | None = None) -> None:

@@ -36,7 +36,9 @@ def defaulted(_: str, document: Any) -> None:
 
 
 class Cluster:
-    """`pause`: of the keeper, between two tries of a write that the guards do not let through yet."""
+    """`pause`: of the keeper, between two tries of a write that the guards do not let through
+    yet.
+    """
 
     def __init__(self, *, mutating: bool = True, pause: float = 0.0) -> None:
         served = [{"name": name} for name in (COLLECTIONS if mutating else COLLECTIONS[:3])]

@@ -82,7 +82,9 @@ class TestPuttingInForce:
         }
 
     async def test_what_may_own_namespaces_is_what_the_api_server_knows(self, world):
-        """In the versions that it serves: an owner of an unknown kind counts as gone as soon as somebody defines the kind."""
+        """In the versions that it serves: an owner of an unknown kind counts as gone as soon as
+        somebody defines the kind.
+        """
         world.keeper = world.new_keeper(owners=("example.com/Team",))
 
         async def allowed():
@@ -145,7 +147,10 @@ class TestUntilTheGuardsAreTakenUp:
 
 
 class TestWhileItsReturnIsRefused:
-    """An agent's own policy refuses each write of the webhook configuration. Nobody can refuse a policy."""
+    """An agent's own policy refuses each write of the webhook configuration.
+
+    Nobody can refuse a policy.
+    """
 
     @staticmethod
     def refuse(world):

@@ -1,4 +1,7 @@
-"""What follows a repair: who is told, what the environment `default` says, and the lockdown. And what is told of broken glass."""
+"""What follows a repair: who is told, what the environment `default` says, and the lockdown.
+
+And what is told of broken glass.
+"""
 
 import asyncio
 import json
@@ -81,7 +84,7 @@ def test_a_record_that_cannot_be_written_keeps_nothing_back(story, operator, cap
     assert "writing this record failed" in caplog.text
 
 
-# ── the lockdown ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── the lockdown ──────────────────────────────────────────────────────────────────────────────────
 
 
 def test_agents_are_locked_down_at_once_until_the_incident_is_lifted(story, operator):
@@ -124,7 +127,9 @@ def test_one_that_somebodys_policy_takes_out_is_told_and_written_again(story, op
 
 
 def test_it_is_not_shaken_off_with_the_environment(story, operator):
-    """Deleted and made again, `default` has lost its status; and while it is away there is nothing to write to."""
+    """Deleted and made again, `default` has lost its status; and while it is away there is nothing
+    to write to.
+    """
     repaired(operator)
     story.world.delete("protectedenvironments", "default")
     operator.look(operator.tampering)
@@ -134,7 +139,10 @@ def test_it_is_not_shaken_off_with_the_environment(story, operator):
 
 
 def test_nor_is_it_lifted_by_who_makes_the_environment_again(story, operator):
-    """Nobody signs for a new environment. So the number in it says nothing, and the lockdown goes on under another."""
+    """Nobody signs for a new environment.
+
+    So the number in it says nothing, and the lockdown goes on under another.
+    """
     story.environment("prod")
     repaired(operator)
     assert story.write("protectedenvironments", "default", None, by=ADMIN).allowed
@@ -173,7 +181,7 @@ def test_of_two_incidents_the_one_that_people_see_is_lifted(story, operator):
     assert shown(operator.metrics)["countersign_locked_down"] == 0
 
 
-# ── broken glass ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── broken glass ──────────────────────────────────────────────────────────────────────────────────
 
 
 def test_glass_is_told_when_announced_when_broken_and_when_whole_again(story, operator):

@@ -1,4 +1,6 @@
-"""What guards our guards: the webhook configuration's shape, what agents put before us, the jail."""
+"""What guards our guards: the webhook configuration's shape, what agents put before us, the
+jail.
+"""
 
 import json
 
@@ -140,7 +142,7 @@ def test_each_of_the_two_policies_refuses_by_itself(operation):
         assert refusals([guard for guard in ALL if guard.name == name], asked)
 
 
-# ── what agents put before us ───────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── what agents put before us ─────────────────────────────────────────────────────────────────────
 
 
 def flow(name):
@@ -174,7 +176,7 @@ def test_an_agents_webhook_before_our_kinds(resource, groups, held):
     assert refusals(ALL, Ask(KIRO, "DELETE", resource, old=tree, group=ADMISSION)) == [], "its own it may take away"
 
 
-# ── the jail ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── the jail ──────────────────────────────────────────────────────────────────────────────────────
 
 
 def subject(kind, name, namespace="", **more):
@@ -207,7 +209,9 @@ def test_whom_it_can_name(held, as_subject):
 
 
 def test_it_has_no_seat_and_a_queue():
-    """One that rejects at once lets a request through while nothing of it runs (queueset.go, canAccommodateSeatsLocked)."""
+    """One that rejects at once lets a request through while nothing of it runs (queueset.go,
+    canAccommodateSeatsLocked).
+    """
     level, schema = (guard.body for guard in jail(SITE, IDENTITIES))
     limited = level["spec"]["limited"]
     assert (limited["nominalConcurrencyShares"], limited["lendablePercent"], limited["borrowingLimitPercent"]) == (0, 0, 0)

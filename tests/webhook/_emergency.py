@@ -1,4 +1,6 @@
-"""What lockdown and broken glass have in common: who asks, and what is written into the environment `default`."""
+"""What lockdown and broken glass have in common: who asks, and what is written into the environment
+`default`.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta

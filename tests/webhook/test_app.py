@@ -1,4 +1,6 @@
-"""The application behind the real server, over TLS: whatever is asked, only what the service allowed is an allow."""
+"""The application behind the real server, over TLS: whatever is asked, only what the service
+allowed is an allow.
+"""
 
 import json
 import re
@@ -54,7 +56,9 @@ def test_an_error_is_a_refusal_with_the_uid(shared, name):
 
 @pytest.mark.parametrize(("name", "closes"), [("payments", False), ("allow", False), ("raise", True), ("unable", True)])
 def test_a_replica_that_cannot_decide_sends_the_api_server_elsewhere(shared, name, *, closes):
-    """It would else go on asking the one replica that is cut off, over the connection that it has."""
+    """It would else go on asking the one replica that is cut off, over the connection that it
+    has.
+    """
     connection = shared.raw()
     connection.sendall(request(review(name)))
     assert (b"connection: close" in one_answer(connection)[0]) == closes

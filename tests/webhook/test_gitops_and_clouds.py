@@ -1,4 +1,6 @@
-"""Whole reviews of what GitOps tools and clouds send, and of the kinds that a whole cluster depends on."""
+"""Whole reviews of what GitOps tools and clouds send, and of the kinds that a whole cluster depends
+on.
+"""
 
 import json
 from dataclasses import replace

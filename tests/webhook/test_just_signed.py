@@ -1,4 +1,7 @@
-"""A signature that was just given counts at once. A refusal that is repeated reads nothing for that."""
+"""A signature that was just given counts at once.
+
+A refusal that is repeated reads nothing for that.
+"""
 
 from countersign.decision.answer import Reason
 from tests.support.replicas import request_in

@@ -1,4 +1,6 @@
-"""How many change requests one requester may have open: past it a refusal of its own, and nothing is written (docs/rules.md, Limits)."""
+"""How many change requests one requester may have open: past it a refusal of its own, and nothing
+is written (docs/rules.md, Limits).
+"""
 
 import re
 from datetime import timedelta
@@ -49,7 +51,10 @@ def test_past_the_limit_nothing_is_opened_and_the_refusal_says_so(story, small):
 
 
 def test_the_limit_holds_after_a_live_look(story, small):
-    """Memory takes the namespace for the agent's own work. The look finds a claim of somebody else in it."""
+    """Memory takes the namespace for the agent's own work.
+
+    The look finds a claim of somebody else in it.
+    """
     fill(story, small, 3)
     story.change("protectedenvironments", "default", ownWork="1h")
     story.namespace("mine", claims=1, annotations={"kube-countersign.dev/created-by": KIRO_USER.username})
@@ -78,7 +83,9 @@ def test_also_what_memory_does_not_know_yet(story, small):
 
 
 def test_what_memory_learns_of_while_it_is_asked_again_is_no_new_request(story, small):
-    """Asked again a moment later, at the limit: the watch brings the request between the verdict and the count."""
+    """Asked again a moment later, at the limit: the watch brings the request between the verdict
+    and the count.
+    """
     fill(story, small, 2)
     story.namespace("team-2")
     small.state.freeze()
@@ -124,7 +131,9 @@ def test_what_it_could_not_write_does_not_count(story, small):
 
 
 def test_a_write_that_fails_gives_back_no_room_of_one_that_did_not(story, small):
-    """Two reviews of one request at a time: the second has written it when the first finds that it could not."""
+    """Two reviews of one request at a time: the second has written it when the first finds that it
+    could not.
+    """
     for number in range(4):
         story.namespace(f"team-{number}")
     small.state.freeze()
@@ -189,7 +198,10 @@ def test_nobody_waits_for_claims_that_a_human_has_deleted(story, small):
 
 
 def test_at_the_limit_it_looks_at_each_target_now_and_then(story):
-    """An agent that asks on and on costs the API server no more. What could not be read still waits."""
+    """An agent that asks on and on costs the API server no more.
+
+    What could not be read still waits.
+    """
     many = story.replica(most=30)
     ask_for_claims(story, many, 30)
     looks(many)
@@ -200,7 +212,9 @@ def test_at_the_limit_it_looks_at_each_target_now_and_then(story):
 
 
 def test_what_vanishes_by_itself_makes_room_for_ten_times_as_many(story, small):
-    """An agent has a pod's own claim made, asks for its deletion and deletes the pod: each time a change request stays."""
+    """An agent has a pod's own claim made, asks for its deletion and deletes the pod: each time a
+    change request stays.
+    """
     answers = []
     for number in range(31):
         answers += ask_for_claims(story, small, 1, first=number)

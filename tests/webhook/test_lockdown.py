@@ -1,4 +1,6 @@
-"""After tampering: nothing guarded passes for an agent, signed for or not, until a second human says that the incident is over."""
+"""After tampering: nothing guarded passes for an agent, signed for or not, until a second human
+says that the incident is over.
+"""
 
 from countersign.decision.answer import Reason
 from tests.support.replicas import KIRO_USER, cause, request_in

@@ -1,4 +1,6 @@
-"""Whole reviews where one person or agent is written in two ways: a name in other letters bars, and never frees."""
+"""Whole reviews where one person or agent is written in two ways: a name in other letters bars, and
+never frees.
+"""
 
 from countersign.decision.answer import Reason
 from tests.support.objects import user

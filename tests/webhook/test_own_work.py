@@ -1,4 +1,6 @@
-"""What was made lately by who asks may go; what others made, or what has lived for long, waits for signatures."""
+"""What was made lately by who asks may go; what others made, or what has lived for long, waits for
+signatures.
+"""
 
 import pytest
 
@@ -52,7 +54,9 @@ def test_what_runs_or_is_reached_waits_unless_it_is_own_work(story, kind):
 
 
 def test_a_ground_of_another_environment_does_not_confirm_own_work(story):
-    """Until somebody looks, `default` takes a claim without a note for the agent's own: a StatefulSet's controller may have made it."""
+    """Until somebody looks, `default` takes a claim without a note for the agent's own: a
+    StatefulSet's controller may have made it.
+    """
     for name in ("data", "signed"):
         put(story, "persistentvolumeclaims", name, by=None)
     story.environment("trial", mode="Audit")
@@ -102,7 +106,7 @@ def test_what_people_made_is_not_their_agents_own_work(story):
     assert delete(story, "deployments", by=ERIN).reason is Reason.OWN_WORK
 
 
-# ── a preview with a database ───────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── a preview with a database ─────────────────────────────────────────────────────────────────────
 
 
 def database(story):
@@ -160,7 +164,9 @@ def test_a_set_over_claims_that_were_there_does_not_make_them_its_makers(story):
 
 
 def test_a_decoy_set_does_not_take_the_new_claims_of_another(story):
-    """The template `data-my` of a set `db` and the template `data` of a set `my-db` make claims of one name."""
+    """The template `data-my` of a set `db` and the template `data` of a set `my-db` make claims of
+    one name.
+    """
     put(story, "statefulsets", "db", spec={"volumeClaimTemplates": [{"metadata": {"name": "data-my"}}]})
     put(story, "statefulsets", "my-db", by=None, spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]})
     put(story, "persistentvolumeclaims", "data-my-db-0", by=None)
@@ -224,7 +230,7 @@ def test_a_thousand_owners_are_not_read(story):
     assert len(story.main.api.calls) < 100
 
 
-# ── delete and recreate ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── delete and recreate ───────────────────────────────────────────────────────────────────────────
 
 
 def test_a_namespace_in_the_place_of_a_signed_one_is_not_own_work_but_what_the_agent_puts_into_it_is(story):
@@ -271,7 +277,7 @@ def test_what_nobody_signed_for_may_be_made_anew(story):
     assert story.delete("payments").reason is Reason.OWN_WORK
 
 
-# ── scaling to zero ─────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── scaling to zero ───────────────────────────────────────────────────────────────────────────────
 
 
 def scale(story, kind, replicas, *, subresource="scale", by=KIRO_USER):

@@ -1,4 +1,6 @@
-"""What may cost a StatefulSet its claims: refused to agents with a way out, and never waiting for signatures."""
+"""What may cost a StatefulSet its claims: refused to agents with a way out, and never waiting for
+signatures.
+"""
 
 from dataclasses import replace
 
@@ -88,7 +90,9 @@ def test_an_agent_that_a_frozen_replica_has_not_heard_of_is_refused(story):
 @pytest.mark.parametrize(("policy", "reason"), [(DELETE, Reason.FORBIDDEN), (RETAIN, Reason.PENDING)])
 @pytest.mark.parametrize("subresource", ["scale", ""])
 def test_people_who_are_held_back_first_say_that_the_claims_stay(story, subresource, policy, reason):
-    """Nobody would have counted what a signed scale to zero deletes, and nobody could bring it back."""
+    """Nobody would have counted what a signed scale to zero deletes, and nobody could bring it
+    back.
+    """
     story.change("protectedenvironments", "default", protectFrom="People")
     live = story.world.create("statefulsets", "db", namespace="payments", spec={**body(policy)["spec"], "replicas": 2})
     stopped = {**live, "spec": {**live["spec"], "replicas": 0}}
@@ -107,7 +111,10 @@ def stopping(story, live, by, policy):
 
 @pytest.mark.parametrize(("before", "after"), [(DELETE, DELETE), (RETAIN, DELETE), (DELETE, RETAIN)])
 def test_no_signature_lets_people_scale_the_claims_away(story, before, after):
-    """A signed deletion of the set leaves its claims. So nobody has signed for them, and nobody keeps them."""
+    """A signed deletion of the set leaves its claims.
+
+    So nobody has signed for them, and nobody keeps them.
+    """
     story.change("protectedenvironments", "default", protectFrom="People")
     live = story.world.create("statefulsets", "db", namespace="payments", spec={**body(before)["spec"], "replicas": 2})
     bob = user("bob@example.com")

@@ -18,11 +18,13 @@ ADMIN = user("erin@example.com")
 
 @pytest.fixture
 def behind(story):
-    """A replica that will not hear of anything any more, from the moment `freeze` is called on its state."""
+    """A replica that will not hear of anything any more, from the moment `freeze` is called on its
+    state.
+    """
     return story.replica()
 
 
-# ── a frozen replica never allows what is not so any more ───────────────────────────────────────────────────────────────────────────
+# ── a frozen replica never allows what is not so any more ─────────────────────────────────────────
 
 Change = Callable[[Story, str], object]
 
@@ -105,7 +107,7 @@ def test_a_namespace_relabelled_into_protection(story, behind):
     assert not behind.ask(asked).allowed
 
 
-# ── a frozen replica is no dead end ─────────────────────────────────────────────────────────────────────────────────────────────────
+# ── a frozen replica is no dead end ───────────────────────────────────────────────────────────────
 
 
 def test_a_frozen_replica_finds_the_request_that_another_opened(story, behind):
@@ -119,7 +121,9 @@ def test_a_frozen_replica_finds_the_request_that_another_opened(story, behind):
 
 
 def test_an_earlier_round_does_not_count_where_a_later_one_exists(story, behind):
-    """Round 2 was opened since more would have been lost, and rejected; what was too much has gone again."""
+    """Round 2 was opened since more would have been lost, and rejected; what was too much has gone
+    again.
+    """
     approved(story)
     behind.state.freeze()
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
@@ -130,7 +134,7 @@ def test_an_earlier_round_does_not_count_where_a_later_one_exists(story, behind)
     assert story.delete(at=behind).reason is Reason.REJECTED
 
 
-# ── names ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── names ─────────────────────────────────────────────────────────────────────────────────────────
 
 
 def occupy(story, digits):
@@ -182,7 +186,7 @@ def test_when_all_names_are_taken_we_say_so(story):
     assert "All possible names" in answer.message
 
 
-# ── in between ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── in between ────────────────────────────────────────────────────────────────────────────────────
 
 
 @pytest.mark.parametrize("undo", [pytest.param(row[1], id=row[0]) for row in UNDOINGS[:5]])
@@ -200,7 +204,9 @@ def test_what_changes_just_before_the_look_counts(story, undo):
 
 
 def test_a_cover_that_no_look_has_read_does_not_count(story, behind):
-    """Memory learns of the approved namespace only while the look for the claim's own request is under way."""
+    """Memory learns of the approved namespace only while the look for the claim's own request is
+    under way.
+    """
     story.world.create("persistentvolumeclaims", "data", namespace="payments", spec={})
     asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "data", namespace="payments")
     own = request_in(story.main.ask(asked))
@@ -232,7 +238,7 @@ def test_a_world_that_never_stands_still_is_unable(story):
     assert story.delete().reason is Reason.UNABLE
 
 
-# ── registration ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── registration ──────────────────────────────────────────────────────────────────────────────────
 
 
 def test_a_frozen_replica_knows_that_registration_has_closed(story, behind):

@@ -119,7 +119,9 @@ def test_what_owns_claims_waits_for_signatures_whatever_its_kind(story):
 
 
 def test_a_request_names_all_environments_that_hold_what_goes(story):
-    """A listed kind is held by who lists it, and with claims by everybody around: those must be able to sign."""
+    """A listed kind is held by who lists it, and with claims by everybody around: those must be
+    able to sign.
+    """
     story.environment("apps", resources=[{"group": "argoproj.io", "resource": "rollouts"}])
     story.namespace("shop", claims=1)
     story.world.create("rollouts", "web", namespace="shop", spec={})

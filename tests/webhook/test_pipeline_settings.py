@@ -22,7 +22,7 @@ def spec(**members):
     return change
 
 
-# ── agents ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── agents ────────────────────────────────────────────────────────────────────────────────────────
 
 AGENT_WRITES = [
     ("reviewers", "mallory", reviewer_spec("mallory")),
@@ -44,7 +44,7 @@ def test_what_an_agent_writes_need_not_even_be_readable(story):
     assert story.write("reviewers", "x", {"nonsense": 1}, by=KIRO_USER).reason is Reason.FORBIDDEN
 
 
-# ── registration ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── registration ──────────────────────────────────────────────────────────────────────────────────
 
 
 def test_it_stays_closed_whatever_becomes_of_the_signature(story):
@@ -83,7 +83,7 @@ def test_a_generated_name_is_refused_where_it_would_have_to_be_signed_for(story)
     assert story.world.requests() == []
 
 
-# ── refused at creation ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── refused at creation ───────────────────────────────────────────────────────────────────────────
 
 
 @pytest.mark.parametrize(

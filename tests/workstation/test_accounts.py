@@ -1,4 +1,6 @@
-"""A misspelt account is told of before anybody agrees: the agent would be registered, and delete unsigned."""
+"""A misspelt account is told of before anybody agrees: the agent would be registered, and delete
+unsigned.
+"""
 
 import pytest
 

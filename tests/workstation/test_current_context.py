@@ -53,7 +53,9 @@ def test_elsewhere_none_is_configured():
     ],
 )
 def test_files_of_a_login_are_named_from_the_folder_of_its_kubeconfig(own, then, tmp_path, monkeypatch):
-    """As client-go does, also where several kubeconfigs are merged: the first that has this user counts."""
+    """As client-go does, also where several kubeconfigs are merged: the first that has this user
+    counts.
+    """
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(["here/config", "there/config", "last/config"]))
     for folder, users in (("here", []), ("there", [{"name": "bob", "user": own}]), ("last", [{"name": "bob", "user": {}}])):

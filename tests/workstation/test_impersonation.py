@@ -1,4 +1,6 @@
-"""What `run` says without an answer about rights. tests/e2e/test_marked_logins.py has the API server's answers."""
+"""What `run` says without an answer about rights. tests/e2e/test_marked_logins.py has the API
+server's answers.
+"""
 
 from unittest.mock import patch
 

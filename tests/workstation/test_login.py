@@ -1,4 +1,7 @@
-"""A program that logs the person in, as clouds have them. It may ask for something. kubectl is a script that does its work."""
+"""A program that logs the person in, as clouds have them.
+
+It may ask for something. kubectl is a script that does its work.
+"""
 
 import subprocess
 import sys

@@ -1,4 +1,6 @@
-"""Whatever people and agents are called, their objects have names that Kubernetes takes, always the same, and each its own."""
+"""Whatever people and agents are called, their objects have names that Kubernetes takes, always the
+same, and each its own.
+"""
 
 import re
 

@@ -1,4 +1,6 @@
-"""The addresses for messages to people: a folder with a file for each name, as the kubelet mounts a Secret (docs/notifications.md)."""
+"""The addresses for messages to people: a folder with a file for each name, as the kubelet mounts a
+Secret (docs/notifications.md).
+"""
 
 import re
 from collections import defaultdict
@@ -51,7 +53,10 @@ class AddressBook:
 
 
 def read_folder(folder: Path) -> Mapping[str, str]:
-    """The text of each entry; empty without a folder. This call blocks. Raises OSError, for example while the kubelet replaces the files."""
+    """The text of each entry; empty without a folder.
+
+    This call blocks. Raises OSError, for example while the kubelet replaces the files.
+    """
     if not folder.is_dir():
         return {}
     files = sorted(file for file in folder.iterdir() if not file.name.startswith("."))
@@ -59,7 +64,10 @@ def read_folder(folder: Path) -> Mapping[str, str]:
 
 
 def each_recipient(url: str) -> tuple[str, ...]:
-    """Splits the URL of a mail to several people into one URL for each. So a person who also has their own line gets the mail only once."""
+    """Splits the URL of a mail to several people into one URL for each.
+
+    So a person who also has their own line gets the mail only once.
+    """
     mail = _MAIL.fullmatch(url)
     people = [person for person in re.split("(?i:,|%2C)", mail["people"]) if person] if mail else []
     return tuple(f"{mail['before']}{person}{mail['after']}" for person in people) if mail and people else (url,)

@@ -1,4 +1,7 @@
-"""Sends messages with apprise, which knows about 150 services. It is only imported if there is an address, since that takes 0.3 s and 10 MB."""
+"""Sends messages with apprise, which knows about 150 services.
+
+It is only imported if there is an address, since that takes 0.3 s and 10 MB.
+"""
 
 import logging
 import re
@@ -16,15 +19,18 @@ _ENDS_EARLY: Final = (
     "has a special character in its username or password, so another server might get the password: "
     "write @ as %40, / as %2F, # as %23, ? as %3F, : as %3A and % as %25"
 )
-_CUT_LOGIN: Final = re.compile(r"[^/?#@:]*:[^/?#@]*[/?#][^=]*[^/=]@(?P<host>[^/?#:=]*)")  # USER:PASS/WORD@HOST
-_MAIL_TO: Final = re.compile(r"mailtos?://[^/?#@:]*:(25|465|587|2525)/", re.IGNORECASE)  # HOST:PORT/SOMEBODY@ELSEWHERE
+# USER:PASS/WORD@HOST.
+_CUT_LOGIN: Final = re.compile(r"[^/?#@:]*:[^/?#@]*[/?#][^=]*[^/=]@(?P<host>[^/?#:=]*)")
+# HOST:PORT/SOMEBODY@ELSEWHERE.
+_MAIL_TO: Final = re.compile(r"mailtos?://[^/?#@:]*:(25|465|587|2525)/", re.IGNORECASE)
 
 
 class ApprisePost:
     """The `Post` port."""
 
     def __init__(self) -> None:
-        # Both libraries may log URLs with passwords: apprise those that it cannot read, urllib3 all of them on the level debug.
+        # Both libraries may log URLs with passwords: apprise those that it cannot read, urllib3 all
+        # of them on the level debug.
         logging.getLogger("apprise").propagate = False
         logging.getLogger("urllib3").setLevel(logging.INFO)
 
@@ -57,7 +63,9 @@ class ApprisePost:
 
 
 def _ends_early(url: str, host: str | None) -> bool:
-    """Whether the username or password has a character that ends it (RFC 3986, section 3.2). apprise would take a part of the password for the `host`."""
+    """Whether the username or password has a character that ends it (RFC 3986, section 3.2).
+    apprise would take a part of the password for the `host`.
+    """
     rest = url.partition("://")[2]
     login, at, _ = re.split("[/?#]", rest, maxsplit=1)[0].rpartition("@")
     if at:

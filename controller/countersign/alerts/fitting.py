@@ -1,4 +1,6 @@
-"""Cuts a status to the limits of its CRD, since the API server refuses the whole status if a single value is too long."""
+"""Cuts a status to the limits of its CRD, since the API server refuses the whole status if a single
+value is too long.
+"""
 
 from collections.abc import Mapping
 from functools import cache
@@ -9,7 +11,10 @@ from countersign.resources.crds import manifests
 
 
 def fitted(plural: str, status: JsonObject) -> JsonObject:
-    """The status with all texts and lists cut to their longest allowed length. A list of names that was cut ends with "and 7 more"."""
+    """The status with all texts and lists cut to their longest allowed length.
+
+    A list of names that was cut ends with "and 7 more".
+    """
     fitting: JsonObject = _fitted(status, _schemas()[plural])
     return fitting
 

@@ -1,6 +1,7 @@
 """Remembers the addresses that get messages about change requests.
 
-Without this memory, somebody could remove an address and restart the operator, and the reviewer would never learn of it.
+Without this memory, somebody could remove an address and restart the operator, and the reviewer
+would never learn of it.
 """
 
 import base64

@@ -1,4 +1,6 @@
-"""The messages of the operator to people: conditions, status reports, Events and records; and the Protocols that write them."""
+"""The messages of the operator to people: conditions, status reports, Events and records; and the
+Protocols that write them.
+"""
 
 import logging
 from collections.abc import Mapping
@@ -26,7 +28,9 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The status that one object of ours should have; `fields` are those besides conditions and observedGeneration."""
+    """The status that one object of ours should have; `fields` are those besides conditions and
+    observedGeneration.
+    """
 
     plural: str
     meta: Meta
@@ -36,7 +40,10 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """One Event. `about`: the object that the Event belongs to. `warning`: whether its type is Warning."""
+    """One Event. `about`: the object that the Event belongs to.
+
+    `warning`: whether its type is Warning.
+    """
 
     kind: str
     about: Target

@@ -1,4 +1,7 @@
-"""Sends news to addresses in its own threads, so that a slow server delays nothing else. It combines several news, limits their rate, and retries."""
+"""Sends news to addresses in its own threads, so that a slow server delays nothing else.
+
+It combines several news, limits their rate, and retries.
+"""
 
 import logging
 from collections import defaultdict
@@ -15,10 +18,14 @@ from countersign.alerts.wording import together
 GATHER: Final = timedelta(seconds=10)
 """How long the first news waits for more. An agent needs about this long to give its reason."""
 PACE: Final = timedelta(seconds=30)
-"""The shortest time between two messages to one URL. News that comes in between goes into the next message."""
+"""The shortest time between two messages to one URL. News that comes in between goes into the next
+message.
+"""
 LONGEST_PAUSE: Final = timedelta(minutes=5)
 PERSIST: Final = timedelta(days=1)
-"""How long to try to send one piece of news to a URL that does not work: as long as a change request waits by default."""
+"""How long to try to send one piece of news to a URL that does not work: as long as a change
+request waits by default.
+"""
 
 _log = logging.getLogger(__name__)
 
@@ -45,7 +52,9 @@ class Delivery:
 
 @dataclass(slots=True)
 class _Line:
-    """The state of one URL: when it may get the next message, and the messages that are being sent to it."""
+    """The state of one URL: when it may get the next message, and the messages that are being sent
+    to it.
+    """
 
     free_at: datetime
     failures: int = 0
@@ -54,7 +63,10 @@ class _Line:
 
 
 class Outbox:
-    """Holds one piece of news for each topic: a later one replaces it. So it never holds more than there are change requests."""
+    """Holds one piece of news for each topic: a later one replaces it.
+
+    So it never holds more than there are change requests.
+    """
 
     def __init__(self, post: Post, threads: Executor, meter: Meter) -> None:
         self._post = post
@@ -81,12 +93,16 @@ class Outbox:
         return True
 
     def flush(self, now: datetime) -> None:
-        """Process the results of the threads, and send the messages that are due. Call it every few seconds."""
+        """Process the results of the threads, and send the messages that are due.
+
+        Call it every few seconds.
+        """
         for url, line in self._lines.items():
             if line.sending is not None and line.sending.done():
                 self._take_in(url, line, line.sending, now)
         batches: defaultdict[str, list[Delivery]] = defaultdict(list)
-        for topic, delivery in reversed(list(self._deliveries.items())):  # a message begins with the newest news
+        # A message begins with the newest news.
+        for topic, delivery in reversed(list(self._deliveries.items())):
             if now - delivery.since >= PERSIST:
                 delivery.failed |= delivery.left
                 delivery.left.clear()
@@ -105,7 +121,8 @@ class Outbox:
 
     def _take_in(self, url: str, line: _Line, sending: "Future[str]", now: datetime) -> None:
         error = sending.exception()
-        fault = type(error).__name__ if error is not None else sending.result()  # the text of an error might contain a password
+        # The text of an error might contain a password.
+        fault = type(error).__name__ if error is not None else sending.result()
         self._meter.notified(sent=not fault)
         line.sending = None
         if not fault:

@@ -20,7 +20,8 @@ class StatusBoard:
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        self._seen: defaultdict[str, dict[str, tuple[str, bytes]]] = defaultdict(dict)  # as JSON: a quarter of the memory
+        # As JSON: a quarter of the memory.
+        self._seen: defaultdict[str, dict[str, tuple[str, bytes]]] = defaultdict(dict)
 
     def observe(self, plural: str, event: str, document: JsonObject) -> None:
         """Take an event on one of our objects."""
@@ -49,11 +50,13 @@ class StatusBoard:
         if all(old.get(key) == value for key, value in new.items()):
             return False
         body = {"metadata": {"uid": meta.uid}, "status": new}
-        # Remember it before writing: another service may report at the same time, and must not remove these conditions.
+        # Remember it before writing: another service may report at the same time, and must not
+        # remove these conditions.
         self._note(report.plural, meta.name, meta.uid, {**old, **new})
         try:
             answer = await self._api.patch(f"{_ROOT}/{report.plural}/{meta.name}/status", body)
-        except (NotFoundError, ConflictError):  # gone, or another of the same name, or changed at the same moment
+        # gone, or another of the same name, or changed at the same moment.
+        except (NotFoundError, ConflictError):
             self._note(report.plural, meta.name, meta.uid, old)
             return False
         except ApiError:

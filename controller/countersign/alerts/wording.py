@@ -1,4 +1,7 @@
-"""The texts of messages to people. Text from strangers never becomes a link, a mention or markup in any service."""
+"""The texts of messages to people.
+
+Text from strangers never becomes a link, a mention or markup in any service.
+"""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -18,9 +21,11 @@ from countersign.reviewing.facts import Fact, about_the_fate, about_the_target, 
 _SHOWN: Final = 10  # the most pieces of news in one message
 _NAMED: Final = 5  # the most changes of one request
 _LONGEST: Final = 500  # the longest reason (policies/records.py)
-# ASCII characters that are markup in any service, and ':' and '.' within a word, which make links and emojis.
+# ASCII characters that are markup in any service, and ':' and '.' within a word, which make links
+# and emojis.
 _ACTIVE: Final = re.compile(r"[#$&*<=>@\[\\\]^_`{|}~]|:(?=[^\s\d])|\.(?=[^\W\d])")
-_WIDE: Final = 0xFEE0  # from an ASCII character to its full-width form, which reads the same and does nothing
+# From an ASCII character to its full-width form, which reads the same and does nothing.
+_WIDE: Final = 0xFEE0
 
 
 def harmless(words: str) -> str:
@@ -30,7 +35,9 @@ def harmless(words: str) -> str:
 
 
 def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: datetime, page: str = "") -> News:
-    """`reason`: the reason that the agent gave, or "". `page`: the host on which people sign with passkeys, or ""."""
+    """`reason`: the reason that the agent gave, or "". `page`: the host on which people sign with
+    passkeys, or "".
+    """
     outcome = text(status, "outcome")
     what, link = harmless(_what(request)), _link(request, page)
     document = {**render_change_request(request), "status": status}
@@ -57,7 +64,9 @@ def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: dateti
 
 
 def unconfirmed(request: ChangeRequest, page: str) -> News:
-    """For the person whose login asked for it, and for the others if it is asked for again and again."""
+    """For the person whose login asked for it, and for the others if it is asked for again and
+    again.
+    """
     lines = [
         f"{harmless(request.requester.username)} asked for this, and has not confirmed it by a touch.",
         "If that is you, and you did not ask: an AI agent or somebody else uses your login. Touch nothing, and tell your platform team.",
@@ -67,7 +76,10 @@ def unconfirmed(request: ChangeRequest, page: str) -> News:
 
 
 def signed_in_your_name(approval: Approval, request: ChangeRequest, page: str) -> News:
-    """For the reviewer. Only an approval can still be stopped by them: nobody rejects their own change."""
+    """For the reviewer.
+
+    Only an approval can still be stopped by them: nobody rejects their own change.
+    """
     what = harmless(_what(request))
     if approval.verdict is not ReviewerVerdict.APPROVE:
         verb = "confirmed" if approval.verdict is ReviewerVerdict.CONFIRM else "rejected"
@@ -126,7 +138,10 @@ def _sentences(facts: Iterable[Fact]) -> list[str]:
 
 
 def _deleted(request: ChangeRequest) -> str:
-    """The signature for a deletion also covers scaling to zero, and giving up an address. The status does not say which was done."""
+    """The signature for a deletion also covers scaling to zero, and giving up an address.
+
+    The status does not say which was done.
+    """
     if request.target.kind in SCALED and request.change.replicas is None:
         return "Deleted or stopped"
     return "Deleted or without its address" if request.target.kind == SERVICES and request.losses.load_balancers else "Deleted"
@@ -141,7 +156,10 @@ def _change(request: ChangeRequest) -> str:
 
 
 def _relabels(request: ChangeRequest) -> bool:
-    """Whether the request takes a namespace out of environments. Other updates of namespaces need no signatures."""
+    """Whether the request takes a namespace out of environments.
+
+    Other updates of namespaces need no signatures.
+    """
     return request.operation == "UPDATE" and request.target.kind == NAMESPACES
 
 

@@ -1,4 +1,6 @@
-"""Writes the decision log to stdout before the webhook answers: one JSON object per line, chained (audit/record.py)."""
+"""Writes the decision log to stdout before the webhook answers: one JSON object per line, chained
+(audit/record.py).
+"""
 
 import errno
 import os
@@ -12,13 +14,18 @@ from countersign.kube.api import Clock
 
 STDOUT: Final = 1
 PATIENCE: Final = 1.0
-"""How many seconds to wait while decision log output is blocked. All decisions wait during this time. Then they are refused."""
+"""How many seconds to wait while decision log output is blocked.
+
+All decisions wait during this time. Then they are refused.
+"""
 
 _PIECE: Final = select.PIPE_BUF  # a writable pipe takes this many bytes without blocking
 
 
 class StreamDecisionLog:
-    """The `DecisionLog` port on a file descriptor, usually a pipe. The constructor writes the first record of the process.
+    """The `DecisionLog` port on a file descriptor, usually a pipe.
+
+    The constructor writes the first record of the process.
 
     Raises OSError if a record cannot be written. Then the record is not part of the chain.
     """
@@ -40,7 +47,11 @@ class StreamDecisionLog:
         self._link = link
 
     def _write(self, data: bytes) -> None:
-        """Write to the descriptor. It must stay blocking, since other processes may share it. `select.select` only accepts descriptors up to 1023, so this uses `poll`."""
+        """Write to the descriptor.
+
+        It must stay blocking, since other processes may share it. `select.select` only accepts
+        descriptors up to 1023, so this uses `poll`.
+        """
         rest = memoryview(data)
         poll = select.poll()
         poll.register(self._descriptor, select.POLLOUT)

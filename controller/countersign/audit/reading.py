@@ -14,14 +14,19 @@ _CHAIN: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
 def records_in(
     entries: Iterable[str], since: datetime = EVER, *, held: bool = False, torn: Callable[[int], None] | None = None
 ) -> Iterator[JsonObject]:
-    """The records from `since` (UTC) on. `held`: only what was held, or would have been, and its signatures.
+    """The records from `since` (UTC) on.
+
+    `held`: only what was held, or would have been, and its signatures.
 
     `torn` hears at the end how many lines could not be read, if any. Raises NoRecordError.
     """
     earliest = since.isoformat()[:19]
 
     def skip(line: str) -> bool:
-        """Whether to skip a line, without parsing it. This is safe, since quotes in text from agents are escaped."""
+        """Whether to skip a line, without parsing it.
+
+        This is safe, since quotes in text from agents are escaped.
+        """
         if held and '"changeRequest":""' in line and '"reason":"WouldRefuse"' not in line and '"rule":"' not in line:
             return True
         time = line.rfind('"time":"') + len('"time":"')
@@ -58,7 +63,8 @@ def _what(record: JsonObject) -> str:
     request = text(record, "changeRequest")
     if verdict := text(record, "verdict"):
         return f"{verdict} {request}"
-    target = mapping(record, "target") or mapping(record, "access")  # denials of the authorizer have `access` instead of `target`
+    # Denials of the authorizer have `access` instead of `target`.
+    target = mapping(record, "target") or mapping(record, "access")
     resource = text(target, "resource") or text(target, "path")
     # The API server gives a Namespace its own name as its namespace.
     where = f"{text(target, 'namespace')}/" if text(target, "namespace") and resource != "namespaces" else ""

@@ -1,9 +1,11 @@
 """The decision record, and the chain that links each record of a process to the previous one.
 
-A line is one JSON object. Its `hash` is the sha256 of the canonical JSON (`document.canonical`) of all other members. One of these is `prev`, the hash
-of the previous record. So a log still verifies after a collector has changed white space, the order of members, or the order of lines.
+A line is one JSON object. Its `hash` is the sha256 of the canonical JSON (`document.canonical`) of
+all other members. One of these is `prev`, the hash of the previous record. So a log still verifies
+after a collector has changed white space, the order of members, or the order of lines.
 
-A chain cannot show that its end, or a whole process, is missing. Witnesses outside of the log can (witnesses.py).
+A chain cannot show that its end, or a whole process, is missing. Witnesses outside of the log can
+(witnesses.py).
 """
 
 import hashlib
@@ -27,7 +29,10 @@ class DecisionLog(Protocol):
         """Its last record: REPLICA/PROCESS:SEQ:HASH."""
 
     def append(self, record: Mapping[str, object]) -> None:
-        """Write one record, chained to the one before, and hand it to the system before returning. Raises OSError."""
+        """Write one record, chained to the one before, and hand it to the system before returning.
+
+        Raises OSError.
+        """
 
 
 _EXTRA: Final = "authentication.kubernetes.io/"
@@ -43,9 +48,13 @@ _LARGEST: Final = 2**53  # a float holds larger numbers only in part
 
 
 def decision(request: Request, answer: Answer, *, now: datetime, milliseconds: float) -> dict[str, object]:
-    """The record of one answer. `answer.chain` adds what the decision knew: agents, sponsors, reviewers, environments, changeRequest, approvals.
+    """The record of one answer.
 
-    Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can forge them.
+    `answer.chain` adds what the decision knew: agents, sponsors, reviewers, environments,
+    changeRequest, approvals.
+
+    Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can
+    forge them.
     """
     user = request.user
     record: dict[str, object] = {
@@ -117,17 +126,21 @@ class Link:
 class Chain:
     """The records of one process that were read so far, in any order.
 
-    `awaited`: by the number of a record that was not read yet, the `prev` and the place of the record after it. `ends`: the numbers of records
-    whose next record was not read yet.
+    `awaited`: by the number of a record that was not read yet, the `prev` and the place of the
+    record after it. `ends`: the numbers of records whose next record was not read yet.
     """
 
     awaited: dict[int, tuple[str, int]] = field(default_factory=dict)
     ends: set[int] = field(default_factory=set)
-    _pages: dict[int, bytearray] = field(default_factory=dict)  # 16 hashes each: a dict of single ones takes five times the memory
+    # 16 hashes each: a dict of single ones takes five times the memory.
+    _pages: dict[int, bytearray] = field(default_factory=dict)
 
     @property
     def first(self) -> int:
-        """The number of the oldest record. If it is not 0, older ones are missing, as after a rotation."""
+        """The number of the oldest record.
+
+        If it is not 0, older ones are missing, as after a rotation.
+        """
         return min(self.awaited) + 1
 
     @property
@@ -156,9 +169,12 @@ class Chain:
 
 @dataclass(slots=True)
 class Verification:
-    """`faults`: sentences, by the place of the record in the log (1, 2, …). `chains`: by "replica/process".
+    """`faults`: sentences, by the place of the record in the log (1, 2, …).
 
-    `repeated`: the number of records that the log has twice, since collectors send some again after a failure.
+    `chains`: by "replica/process".
+
+    `repeated`: the number of records that the log has twice, since collectors send some again after
+    a failure.
     `added`: members that collectors have added to records. No hash covers them.
     """
 
@@ -170,7 +186,9 @@ class Verification:
 
 
 def verify(entries: Iterable[str]) -> Verification:
-    """Check the records of any number of processes, in any order. A chain may begin in its middle (a rotated log), and has no gap.
+    """Check the records of any number of processes, in any order.
+
+    A chain may begin in its middle (a rotated log), and has no gap.
 
     Raises NoRecordError.
     """
@@ -181,7 +199,10 @@ def verify(entries: Iterable[str]) -> Verification:
             result.faults[result.records] = fault
 
     def has_its_hash(line: str) -> bool:
-        """Whether an unchanged line has the right hash. Such a line needs no parsing, since quotes in text from agents are escaped."""
+        """Whether an unchanged line has the right hash.
+
+        Such a line needs no parsing, since quotes in text from agents are escaped.
+        """
         body, _, stated = line.rstrip("\r\n").rpartition(',"hash":"')
         link = _LINK.search(body)
         if not link or _hash(body + "}") != stated[:-2]:
@@ -228,7 +249,10 @@ def _linked(result: Verification, process: str, seq: int, prev: str, stated: str
 
 
 def _gaps(name: str, chain: Chain, changed: set[str]) -> Iterator[tuple[int, str]]:
-    """A sentence for each gap, with the place of the record after it. A record that was changed leaves no gap."""
+    """A sentence for each gap, with the place of the record after it.
+
+    A record that was changed leaves no gap.
+    """
     for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
         first, (prev, place) = end + 1, chain.awaited[last]
         if prev not in changed:
@@ -236,7 +260,10 @@ def _gaps(name: str, chain: Chain, changed: set[str]) -> Iterator[tuple[int, str
 
 
 def _is_intact(members: Json) -> bool:
-    """Whether a record has the hash that it states. A collector may have written 12.0 as 12, or 12 as 12.0."""
+    """Whether a record has the hash that it states.
+
+    A collector may have written 12.0 as 12, or 12 as 12.0.
+    """
     body = {key: value for key, value in members.items() if key != "hash"}
     return members["hash"] in (_hash(canonical(body)), _hash(canonical(_renumbered(body))))
 
@@ -246,7 +273,9 @@ def _hash(text: str) -> str:
 
 
 def _renumbered(value: Any, key: str = "") -> Any:
-    """The value with its numbers in the webhook's form: durations always have a fraction, and other numbers never."""
+    """The value with its numbers in the webhook's form: durations always have a fraction, and other
+    numbers never.
+    """
     if isinstance(value, dict):
         return {name: _renumbered(item, name) for name, item in value.items()}
     if type(value) not in (int, Number) or abs(value) > _LARGEST:

@@ -1,4 +1,6 @@
-"""Reads log files in the forms in which people save them: compressed, in UTF-16, or as one large JSON document."""
+"""Reads log files in the forms in which people save them: compressed, in UTF-16, or as one large
+JSON document.
+"""
 
 import contextlib
 import io
@@ -22,13 +24,17 @@ _DOCUMENT: Final = re.compile(r'\s*(?:\[\s*(?:[\[{"]|\Z)|\{\s*\Z)')
 """The first line of a JSON document that goes on over several lines, or holds a list."""
 
 _BETWEEN: Final = re.compile(r'(?<=,"hash":"[0-9a-f]{64}"\})(?=\{")')
-"""Between two records on one line: Vector ends the last line of an object in S3 without an end of line, and Firehose all of them.
+"""Between two records on one line: Vector ends the last line of an object in S3 without an end of
+line, and Firehose all of them.
 
-Text from agents cannot look like this, since its quotes are escaped."""
+Text from agents cannot look like this, since its quotes are escaped.
+"""
 
 _CONTAINERD: Final = re.compile(r"\S+ stdout ([PF]) ")
 _SPLIT: Final = 16_384
-"""Container runtimes split lines after so many characters. containerd marks all parts but the last with P."""
+"""Container runtimes split lines after so many characters. containerd marks all parts but the last
+with P.
+"""
 
 
 def text_of(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
@@ -65,7 +71,10 @@ def entries_of(text: io.TextIOWrapper) -> Iterator[str]:
 
 
 def _parts(text: io.TextIOWrapper, buffer: str) -> Iterator[str]:
-    """The values in a document. A value that does not fit into one piece is split into the values that it contains."""
+    """The values in a document.
+
+    A value that does not fit into one piece is split into the values that it contains.
+    """
     decoder, opening = json.JSONDecoder(), re.compile(r'[\[{"]')
     position, misses, ended = 0, 0, False
     while True:
@@ -106,7 +115,9 @@ def _joined(text: io.TextIOWrapper, line: str) -> Iterator[str]:
 
 
 def _piece(line: str, *, follows: bool) -> tuple[str, bool] | None:
-    """The text from a process's stdout in a line of the container runtime, and whether it ends a line. None if this line was not split."""
+    """The text from a process's stdout in a line of the container runtime, and whether it ends a
+    line. None if this line was not split.
+    """
     if not line.startswith("{"):
         start = _CONTAINERD.match(line)
         return (line[start.end() :].rstrip("\r\n"), start[1] == "F") if start else None

@@ -1,7 +1,8 @@
 """Finds decision records in logs that collectors and other tools have changed.
 
-A record may have a prefix (`kubectl logs --prefix`). It may be text or JSON inside another object (Docker, Loki, CloudWatch, Google Cloud), or a cell
-of a CSV file. A collector may also have added members to it (Fluent Bit).
+A record may have a prefix (`kubectl logs --prefix`). It may be text or JSON inside another object
+(Docker, Loki, CloudWatch, Google Cloud), or a cell of a CSV file. A collector may also have added
+members to it (Fluent Bit).
 """
 
 import json
@@ -20,7 +21,10 @@ class NoRecordError(CountersignError):
 
 
 class Found(NamedTuple):
-    """A decision record. `text`: the original line, if the log still has it. `added`: members that a collector has added, which `members` lacks.
+    """A decision record.
+
+    `text`: the original line, if the log still has it. `added`: members that a collector has added,
+    which `members` lacks.
 
     `fault`: what is wrong with the record. `members` is empty if the record cannot be read.
     """
@@ -34,10 +38,16 @@ class Found(NamedTuple):
 _JSON: Final = re.compile(r'[{"]|\[\s*[\[{"]')
 
 _PREFIXED: Final = re.compile(r'(?:[^{"]++|(?<==)"(?:[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
-"""Times, names of pods, the labels that logcli prints, or the structured data of syslog (RFC 5424). Quoted values may contain anything."""
+"""Times, names of pods, the labels that logcli prints, or the structured data of syslog (RFC 5424).
+
+Quoted values may contain anything.
+"""
 
 _STDERR: Final = re.compile(r",\d{3} (?:DEBUG|INFO|WARNING|ERROR|CRITICAL) ")
-"""The beginning of lines that Countersign's processes write to stderr. Such lines may contain text from anybody, so they are no records."""
+"""The beginning of lines that Countersign's processes write to stderr.
+
+Such lines may contain text from anybody, so they are no records.
+"""
 
 _CELL: Final = re.compile(r'\{""(?:[^"]|"")*')
 """A cell of a CSV file, which doubles quotes."""
@@ -95,7 +105,8 @@ _KINDS: Final = (
 def found_in(entries: Iterable[str], skip: Callable[[str], bool] | None = None) -> Iterator[Found]:
     """The records of a log. `skip` may pass over a record that is written as the webhook writes it.
 
-    Other text is left out, since `kubectl logs` mixes in what the processes write to stderr. Raises NoRecordError at the end if there was no record.
+    Other text is left out, since `kubectl logs` mixes in what the processes write to stderr. Raises
+    NoRecordError at the end if there was no record.
     """
     start, any_record = "", False
     for entry in entries:
@@ -163,7 +174,11 @@ def _records(value: Any, text: str, depth: int) -> list[Found]:
 
 
 def _once(records: Iterable[Found]) -> list[Found]:
-    """The records without repeats. A collector may store a line together with its parsed members. If the two differ, one was changed, so both stay."""
+    """The records without repeats.
+
+    A collector may store a line together with its parsed members. If the two differ, one was
+    changed, so both stay.
+    """
     found: list[Found] = []
     for record in records:
         if not found or record.fault or record.members != found[-1].members:
@@ -176,7 +191,9 @@ def _is_record(value: Json) -> bool:
 
 
 def _timed(value: Json) -> Json:
-    """Puts the time back into a record from Google Cloud, which stores it outside of the record and without trailing zeros."""
+    """Puts the time back into a record from Google Cloud, which stores it outside of the record and
+    without trailing zeros.
+    """
     payload, time = value.get("jsonPayload"), value.get("timestamp")
     if not isinstance(payload, dict) or "time" in payload or not isinstance(time, str):
         return value

@@ -1,8 +1,9 @@
 """Compares a decision log with witnesses, to find a missing end or a rewritten chain.
 
-The webhook writes the position of its last record on each ChangeRequest, and with each answer into the API server's audit log.
-The chain ties all earlier records to the named one.
-If the API server asks twice about one request, its audit log keeps the first position, and it logs `Failed to set annotations`.
+The webhook writes the position of its last record on each ChangeRequest, and with each answer into
+the API server's audit log. The chain ties all earlier records to the named one. If the API server
+asks twice about one request, its audit log keeps the first position, and it logs `Failed to set
+annotations`.
 """
 
 import re
@@ -12,12 +13,15 @@ from typing import Final, NamedTuple
 from countersign.audit.record import Chain
 from countersign.resources.names import ANNOTATION_LOG
 
-# The pattern contains JSON's quotes. Text from agents has them escaped, so an agent cannot cause a false alarm.
+# The pattern contains JSON's quotes. Text from agents has them escaped, so an agent cannot cause a
+# false alarm.
 _POSITION: Final = re.compile(re.escape(ANNOTATION_LOG) + r'": ?"([^":]+):([0-9]+):([0-9a-f]{64})"')
 
 
 class Witness(NamedTuple):
-    """Line `line` of the witnesses' file says that record `seq` of `chain` (REPLICA/PROCESS) has this `hash`."""
+    """Line `line` of the witnesses' file says that record `seq` of `chain` (REPLICA/PROCESS) has
+    this `hash`.
+    """
 
     line: int
     chain: str
@@ -33,7 +37,10 @@ def witnesses_in(lines: Iterable[str]) -> Iterator[Witness]:
 
 
 def lost(witnesses: Iterable[Witness], chains: Mapping[str, Chain], *, whole: bool = True) -> Iterator[str]:
-    """A sentence for each witness that a log without faults contradicts. `whole` False: older records may be missing (a rotated log)."""
+    """A sentence for each witness that a log without faults contradicts.
+
+    `whole` False: older records may be missing (a rotated log).
+    """
     for witness in witnesses:
         chain = chains.get(witness.chain)
         if (chain and chain.hash(witness.seq) == witness.hash) or (not whole and (not chain or witness.seq < chain.first)):

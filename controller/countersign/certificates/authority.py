@@ -1,7 +1,9 @@
-"""The operator's own certificate authority, which creates the webhook's certificate unless somebody else does.
+"""The operator's own certificate authority, which creates the webhook's certificate unless somebody
+else does.
 
-Only the operator can read the Secret with the authority's key. The authority is valid for ten years, since API servers may have it in a file
-(docs/authorizer.md). Certificates are valid for 90 days, and renewed after 60.
+Only the operator can read the Secret with the authority's key. The authority is valid for ten
+years, since API servers may have it in a file (docs/authorizer.md). Certificates are valid for 90
+days, and renewed after 60.
 """
 
 from collections.abc import Sequence
@@ -62,7 +64,9 @@ class OwnAuthority:
             return {}
 
     async def _write(self, name: str, present: JsonObject, pair: Pair, references: Sequence[JsonObject]) -> JsonObject:
-        if present:  # somebody else may have created it without ownerReferences, so uninstalling the chart would not remove it
+        # Somebody else may have created it without ownerReferences, so uninstalling the chart would
+        # not remove it.
+        if present:
             metadata = {**mapping(present, "metadata"), "ownerReferences": list(references)}
             return await self._api.replace(f"{self._secrets}/{name}", {**present, "metadata": metadata, "data": pair.data})
         metadata = {"name": name, "labels": {"app.kubernetes.io/managed-by": "countersign-operator"}, "ownerReferences": list(references)}
@@ -71,7 +75,8 @@ class OwnAuthority:
 
 
 def new_authority(now: datetime, life: timedelta = AUTHORITY_LIFE) -> Pair:
-    signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)  # certificates, and lists of revoked ones
+    # certificates, and lists of revoked ones.
+    signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
     return issued("countersign-webhook-ca", _key(), None, now, life, x509.BasicConstraints(ca=True, path_length=0), signs)
 
 

@@ -2,10 +2,12 @@
 
 The operator, cert-manager or the team fills one Secret. Then:
 
-1. The operator adds the authority of the new certificate to the CA bundle of the webhook configuration.
-2. Each replica sees it there and serves the new certificate half a minute later (certificates/serving.py).
-3. The operator removes the former authority after ten minutes. A replica that still serves the old certificate has not reached the
-   API server since then, so it is not ready.
+1. The operator adds the authority of the new certificate to the CA bundle of the webhook
+   configuration.
+2. Each replica sees it there and serves the new certificate half a minute later
+   (certificates/serving.py).
+3. The operator removes the former authority after ten minutes. A replica that still serves the old
+   certificate has not reached the API server since then, so it is not ready.
 
 An invalid certificate in the Secret changes nothing.
 """
@@ -28,7 +30,10 @@ from countersign.resources.types import ProtectedEnvironment
 
 class CertificateMaker(Protocol):
     async def renewed(self, now: datetime, references: Sequence[JsonObject]) -> JsonObject:
-        """The webhook's Secret, renewed if its certificate is missing, invalid or ends soon. `references` own it. Raises ApiError."""
+        """The webhook's Secret, renewed if its certificate is missing, invalid or ends soon.
+
+        `references` own it. Raises ApiError.
+        """
 
 
 class CertificateMeter(Protocol):
@@ -38,13 +43,17 @@ class CertificateMeter(Protocol):
 
 FORMER: Final = timedelta(minutes=10)
 
-_MOST_FORMER: Final = 8  # limits the size of the configuration when somebody keeps changing the authority
+# Limits the size of the configuration when somebody keeps changing the authority.
+_MOST_FORMER: Final = 8
 
 _log = logging.getLogger(__name__)
 
 
 class Rollover:
-    """The `Certificates` port. `name` is the webhook's name for the API server. `maker` is None if others fill the Secret."""
+    """The `Certificates` port.
+
+    `name` is the webhook's name for the API server. `maker` is None if others fill the Secret.
+    """
 
     def __init__(
         self, api: Api, clock: Clock, owner: Owner, maker: CertificateMaker | None, meter: CertificateMeter, *, namespace: str, name: str
@@ -62,7 +71,10 @@ class Rollover:
         self._condition = Condition("CertificateGood", holds=None, reason="NotLooked", message="The operator has not looked yet.")
 
     async def ensure(self) -> bytes | None:
-        """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled. Raises ApiError."""
+        """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled.
+
+        Raises ApiError.
+        """
         references = await self._owner.references()
         if not references:
             return None

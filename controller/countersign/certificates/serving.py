@@ -1,7 +1,8 @@
 """Reads the webhook's certificate from its Secret, and replaces it in the running server.
 
-A new pair gets its own TLS context, which serves new handshakes. We do not load the pair into the existing context: that would
-break it if key and certificate do not fit, and would keep the old certificate if the type of key has changed.
+A new pair gets its own TLS context, which serves new handshakes. We do not load the pair into the
+existing context: that would break it if key and certificate do not fit, and would keep the old
+certificate if the type of key has changed.
 """
 
 import asyncio
@@ -20,21 +21,30 @@ from countersign.kube.api import Api, ApiError, Clock
 PERIOD: Final = 10.0
 PERIOD_AT_START: Final = 0.25  # seconds; nothing works before the first certificate
 PROPAGATION: Final = 3
-"""How many periods to wait until every API server knows a new authority. Usually this takes milliseconds, but half a minute after a broken watch."""
+"""How many periods to wait until every API server knows a new authority.
+
+Usually this takes milliseconds, but half a minute after a broken watch.
+"""
 
 _log: Final = logging.getLogger(__name__)
 
 
 class ServingCertificate:
-    """`context`: the TLS context for the server. It always serves the newest pair of the Secret that all API servers trust.
+    """`context`: the TLS context for the server.
 
-    Until there is such a pair, it serves a certificate that nobody trusts, so that a kubelet can ask for /livez and /readyz.
+    It always serves the newest pair of the Secret that all API servers trust.
+
+    Until there is such a pair, it serves a certificate that nobody trusts, so that a kubelet can
+    ask for /livez and /readyz.
     """
 
     def __init__(self, api: Api, clock: Clock, *, namespace: str, name: str, period: float = PERIOD, client_authorities: str = "") -> None:
-        """`name`: the host name with which the API server calls the webhook. `period`: seconds between two reads of the Secret.
+        """`name`: the host name with which the API server calls the webhook.
 
-        `client_authorities` (PEM): client certificates must be from these authorities. A client may also show no certificate.
+        `period`: seconds between two reads of the Secret.
+
+        `client_authorities` (PEM): client certificates must be from these authorities. A client may
+        also show no certificate.
         """
         self._api = api
         self._clock = clock
@@ -43,7 +53,8 @@ class ServingCertificate:
         self._name = name
         self._period = period
         self._pair: Pair | None = None
-        self._next: tuple[Pair, float] | None = None  # the next pair, and since when API servers accept it
+        # The next pair, and since when API servers accept it.
+        self._next: tuple[Pair, float] | None = None
         self._fault = "it was not read yet"
         self._client_authorities = client_authorities
         stand_in = issued(
@@ -54,7 +65,8 @@ class ServingCertificate:
         self.context.sni_callback = self._choose
 
     def _choose(self, connection: ssl.SSLObject | ssl.SSLSocket, _name: str | None, _context: ssl.SSLContext) -> None:
-        connection.context = self._serving  # OpenSSL calls this for a client that sends no server name as well
+        # OpenSSL calls this for a client that sends no server name as well.
+        connection.context = self._serving
 
     def ready(self) -> str:
         """Empty when the API server can trust the served certificate."""
@@ -65,7 +77,10 @@ class ServingCertificate:
         return ""
 
     def ends(self) -> dict[str, float]:
-        """When the served certificate expires (Unix time), for a metric. Empty if there is no certificate."""
+        """When the served certificate expires (Unix time), for a metric.
+
+        Empty if there is no certificate.
+        """
         return {"serving": self._pair.certificates[0].not_valid_after_utc.timestamp()} if self._pair else {}
 
     async def run(self) -> None:
@@ -75,7 +90,10 @@ class ServingCertificate:
             await asyncio.sleep(self._period if self._pair is not None else min(PERIOD_AT_START, self._period))
 
     async def refresh(self) -> None:
-        """Serve the Secret's certificate once all API servers trust it. An invalid one changes nothing."""
+        """Serve the Secret's certificate once all API servers trust it.
+
+        An invalid one changes nothing.
+        """
         try:
             pair = Pair.of(await self._api.get(self._path))
             if pair != self._pair and await self._is_trusted(pair):
@@ -92,7 +110,8 @@ class ServingCertificate:
     async def _is_trusted(self, pair: Pair) -> bool:
         """Whether all API servers accept the pair. Raises ApiError, and UnusableError if none does.
 
-        Each API server learns of a new authority at its own time. If the configuration names only one, there is nothing to wait for.
+        Each API server learns of a new authority at its own time. If the configuration names only
+        one, there is nothing to wait for.
         """
         authorities = await trusted(self._api)
         verified(pair, authorities or pair.authorities, self._name, self._clock.now())
@@ -103,7 +122,9 @@ class ServingCertificate:
 
 
 def _context(pair: Pair, client_authorities: str) -> ssl.SSLContext:
-    """Python reads a chain from files only; this one is in memory, and the file system may be read-only. Raises UnusableError."""
+    """Python reads a chain from files only; this one is in memory, and the file system may be
+    read-only. Raises UnusableError.
+    """
     context = _empty_context(client_authorities)
     descriptor = os.memfd_create("serving-certificate")
     try:
@@ -120,9 +141,11 @@ def _context(pair: Pair, client_authorities: str) -> ssl.SSLContext:
 def _empty_context(client_authorities: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.options |= ssl.OP_NO_RENEGOTIATION  # otherwise a TLS 1.2 client could renegotiate forever
+    # Otherwise a TLS 1.2 client could renegotiate forever.
+    context.options |= ssl.OP_NO_RENEGOTIATION
     if client_authorities:
-        # A client certificate is optional, since the kubelet has none when it asks for /livez and /readyz. Each other request checks for one.
+        # A client certificate is optional, since the kubelet has none when it asks for /livez and
+        # /readyz. Each other request checks for one.
         context.verify_mode = ssl.CERT_OPTIONAL
         context.load_verify_locations(cadata=client_authorities)
     return context

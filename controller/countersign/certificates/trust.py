@@ -12,7 +12,9 @@ CONFIGURATION: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookc
 
 
 async def trusted(api: Api) -> tuple[x509.Certificate, ...]:
-    """The CA bundle of the webhook configuration, the same in every entry; empty if there is no readable one. Raises ApiError."""
+    """The CA bundle of the webhook configuration, the same in every entry; empty if there is no
+    readable one. Raises ApiError.
+    """
     try:
         webhooks = items(await api.get(CONFIGURATION), "webhooks")
         return parse(text(webhooks[0], "clientConfig", "caBundle"), "caBundle") if webhooks else ()

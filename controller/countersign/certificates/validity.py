@@ -26,7 +26,9 @@ class UnusableError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """A Secret of the type kubernetes.io/tls: a certificate with its intermediates, its key, and the authorities to trust it by."""
+    """A Secret of the type kubernetes.io/tls: a certificate with its intermediates, its key, and
+    the authorities to trust it by.
+    """
 
     certificates: tuple[x509.Certificate, ...]
     key: Any = field(compare=False, repr=False)  # a private key that can sign
@@ -59,7 +61,10 @@ class Pair:
 
 
 def parse(encoded: str, name: str) -> tuple[x509.Certificate, ...]:
-    """At least one certificate, from PEM in base64. `name` is its key in the Secret. Raises UnusableError."""
+    """At least one certificate, from PEM in base64. `name` is its key in the Secret.
+
+    Raises UnusableError.
+    """
     try:
         return tuple(x509.load_pem_x509_certificates(base64.b64decode(encoded)))
     except Exception as error:  # as above
@@ -72,7 +77,9 @@ def bundle(certificates: Iterable[x509.Certificate]) -> bytes:
 
 
 def verified(pair: Pair, authorities: Sequence[x509.Certificate], name: str, now: datetime) -> Sequence[x509.Certificate]:
-    """The chain from the certificate to the authority, if an API server that calls `name` would accept it. Raises UnusableError."""
+    """The chain from the certificate to the authority, if an API server that calls `name` would
+    accept it. Raises UnusableError.
+    """
     certificate, *between = pair.certificates
     builder = verification.PolicyBuilder().time(now).extension_policies(ca_policy=_AUTHORITY, ee_policy=_CERTIFICATE)
     try:
@@ -85,7 +92,8 @@ def issued(common_name: str, key: Any, by: Pair | None, now: datetime, life: tim
     """A new certificate for a new key. With `by` None it is self-signed."""
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
     issuer, signer = (by.certificates[0].subject, by.key) if by else (subject, key)
-    # With these two identifiers, a client can choose between several authorities that have the same name.
+    # With these two identifiers, a client can choose between several authorities that have the same
+    # name.
     own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
     authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     serial = int.from_bytes(own.digest) >> 1  # 159 bits at the most
@@ -108,7 +116,8 @@ def _check_usage(_policy: verification.Policy, _certificate: x509.Certificate, u
         raise ValueError("it is not a server certificate")
 
 
-# The rules of Go's crypto/x509, which API servers use. The library's defaults are stricter, since they are for the Web.
+# The rules of Go's crypto/x509, which API servers use. The library's defaults are stricter, since
+# they are for the Web.
 _AUTHORITY: Final = verification.ExtensionPolicy.permit_all().require_present(
     x509.BasicConstraints, verification.Criticality.AGNOSTIC, None
 )

@@ -99,7 +99,10 @@ def _duration(written: str) -> timedelta:
 
 
 def registered(cluster: Cluster, name: str) -> JsonObject:
-    """The Reviewer with this username, else the one with this name. Empty if there is none. Raises KubectlError."""
+    """The Reviewer with this username, else the one with this name.
+
+    Empty if there is none. Raises KubectlError.
+    """
     reviewers = items(cluster.read("get", REVIEWERS), "items")
     called = {name_of(each): each for each in reviewers}
     return next((each for each in reviewers if _is_username(name, each)), called.get(name) or called.get(reviewer_name(name)) or {})
@@ -116,7 +119,10 @@ def reviewer_documents(
     *,
     confirming: bool = False,
 ) -> list[JsonObject]:
-    """The Reviewer, and a binding to read change requests and send approvals. `live`: the existing Reviewer. Raises CountersignError."""
+    """The Reviewer, and a binding to read change requests and send approvals.
+
+    `live`: the existing Reviewer. Raises CountersignError.
+    """
     from countersign.workstation.public_keys import entries  # noqa: PLC0415  # cryptography and TLS take long to load
 
     short = name_of(live) or reviewer_name(name)

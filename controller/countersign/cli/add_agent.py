@@ -30,7 +30,10 @@ _EXAMPLES: Final = """\
 
 _PEOPLE: Final = "one username a line, as `kubectl auth whoami` shows it to that person"
 _NO_USERNAME: Final = re.compile("[,;<>\\t\N{REPLACEMENT CHARACTER}]")
-"""Characters that no username has. A table, an address book or a file in another encoding has them."""
+"""Characters that no username has.
+
+A table, an address book or a file in another encoding has them.
+"""
 
 
 def agent_command(arguments: Sequence[str]) -> int:
@@ -92,7 +95,10 @@ def _one_agent(options: argparse.Namespace, sponsors: Sequence[str]) -> list[Jso
 
 
 def new_sponsors(cluster: Cluster, agent: str, sponsors: Sequence[str]) -> list[str]:
-    """Those who are not the agent's sponsors yet, by their username or their Reviewer. Raises KubectlError."""
+    """Those who are not the agent's sponsors yet, by their username or their Reviewer.
+
+    Raises KubectlError.
+    """
     [identity] = (each for each in agent_documents(agent, sponsors) if each["kind"] == "AgentIdentity")
     known = logins_of(cluster, items(existing(cluster, identity), "spec", "sponsors"))
     return [each for each in sponsors if not known or not {*logins_of(cluster, [each])} <= {*known}]
@@ -107,7 +113,10 @@ def logins_of(cluster: Cluster, sponsors: Sequence[str]) -> list[str]:
 
 
 def agents_for(name: str, people: Sequence[str], only_in: Sequence[str]) -> list[JsonObject]:
-    """The objects of one agent for each of these usernames. Raises CountersignError if two people would get the same agent."""
+    """The objects of one agent for each of these usernames.
+
+    Raises CountersignError if two people would get the same agent.
+    """
     owners: dict[str, str] = {}
     for person in people:
         agent = personal_agent(name, person)
@@ -125,7 +134,8 @@ def agents_for(name: str, people: Sequence[str], only_in: Sequence[str]) -> list
 def people_in(file: str) -> list[str]:
     """The usernames in a file, one a line. Raises CountersignError."""
     try:
-        lines = key_lines(Path(file).expanduser().read_bytes())  # people save names with the same editors as keys
+        # People save names with the same editors as keys.
+        lines = key_lines(Path(file).expanduser().read_bytes())
     except (OSError, RuntimeError) as error:
         raise CountersignError(f"{file} cannot be read: {getattr(error, 'strerror', None) or error}.") from None
     if wrong := next((line for line in lines if _NO_USERNAME.search(line)), None):

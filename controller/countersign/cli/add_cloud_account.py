@@ -1,4 +1,6 @@
-"""`kubectl countersign add cloud-account`: registers a ServiceAccount that a cloud trusts, and says who may ask for its tokens."""
+"""`kubectl countersign add cloud-account`: registers a ServiceAccount that a cloud trusts, and says
+who may ask for its tokens.
+"""
 
 import argparse
 from collections.abc import Iterator, Sequence
@@ -87,7 +89,10 @@ def _entry(old: JsonObject, options: argparse.Namespace) -> Json:
 
 
 def _environment(cluster: Cluster, home: JsonObject) -> Json:
-    """The namespace's own environment. A new one copies the strictest that covers the namespace, so that the same people are held back."""
+    """The namespace's own environment.
+
+    A new one copies the strictest that covers the namespace, so that the same people are held back.
+    """
     from countersign.resources.schema import parse_environment  # noqa: PLC0415  # `--help` does without the schemas
 
     namespace = text(home, "metadata", "name")
@@ -110,7 +115,10 @@ def _subject(kind: str, name: str) -> Json:
 
 
 def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
-    """The agent as RBAC names it. A wider subject would give tokens to somebody who is not held back."""
+    """The agent as RBAC names it.
+
+    A wider subject would give tokens to somebody who is not held back.
+    """
     usual = [{"kind": "ServiceAccount", "namespace": AGENTS_NAMESPACE, "name": agent}]
     for each in items(identity_of(cluster, agent), "spec", "subjects") if cluster else usual:
         kind, name = each["kind"], each["name"]
@@ -125,7 +133,10 @@ def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
 
 
 def _rights(cluster: Cluster | None, namespace: str, name: str, askers: Sequence[Json]) -> Iterator[Json]:
-    """To find the account, to wait for signatures, and to ask for its tokens. Those who had these rights keep them."""
+    """To find the account, to wait for signatures, and to ask for its tokens.
+
+    Those who had these rights keep them.
+    """
     reads = {"apiGroups": [GROUP], "resources": ["changerequests", "protectedenvironments"], "verbs": ["get", "list", "watch"]}
     asks = {"apiGroups": [""], "resources": ["serviceaccounts/token"], "resourceNames": [name], "verbs": ["create"]}
     for kind, metadata, rule in (

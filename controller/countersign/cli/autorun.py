@@ -1,4 +1,6 @@
-"""`kubectl countersign autorun`: coding tools log in as an agent from now on, however they are started."""
+"""`kubectl countersign autorun`: coding tools log in as an agent from now on, however they are
+started.
+"""
 
 import argparse
 import os
@@ -129,7 +131,9 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
 
 
 def _contexts(cluster: Cluster, record: Record, options: argparse.Namespace, terminal: Terminal) -> list[Context]:
-    """The contexts that `run` would give the agent there, the chosen one first, with a login that was tried. Raises CountersignError."""
+    """The contexts that `run` would give the agent there, the chosen one first, with a login that
+    was tried. Raises CountersignError.
+    """
     if options.new:
         try:
             make_agent(cluster, record.agent, options.namespace, terminal, yes=options.yes)

@@ -1,4 +1,7 @@
-"""`kubectl countersign agent-login`: the login program in the kubeconfigs that `autorun` writes. They outlive an upgrade, so its arguments stay."""
+"""`kubectl countersign agent-login`: the login program in the kubeconfigs that `autorun` writes.
+
+They outlive an upgrade, so its arguments stay.
+"""
 
 import argparse
 import json
@@ -52,7 +55,11 @@ def _version() -> str:
 
 
 def _asker() -> str:
-    """The client's process. In sandboxes on Linux each has the same number, so its start time is added (proc_pid_stat(5), field 22)."""
+    """The client's process.
+
+    In sandboxes on Linux each has the same number, so its start time is added (proc_pid_stat(5),
+    field 22).
+    """
     with suppress(OSError):
         return f"{os.getppid()} {int(Path(f'/proc/{os.getppid()}/stat').read_bytes().rpartition(b')')[2].split()[19])}"
     return str(os.getppid())

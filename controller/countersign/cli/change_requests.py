@@ -30,7 +30,10 @@ class NoKeyError(CountersignError):
 
 
 def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | CountersignError]:
-    """The change request for each name. A part of a name is enough if it fits only one. Open requests have priority, in their latest round.
+    """The change request for each name.
+
+    A part of a name is enough if it fits only one. Open requests have priority, in their latest
+    round.
 
     Raises KubectlError.
     """
@@ -78,7 +81,9 @@ def _matching(part: str, requests: Sequence[JsonObject]) -> Sequence[JsonObject]
 
 
 def approving(requests: Sequence[JsonObject], verb: str = "approve", flags: Sequence[str] = ()) -> str:
-    """The command that signs for all these requests, or confirms them. For several requests, it only has the ends of their names.
+    """The command that signs for all these requests, or confirms them.
+
+    For several requests, it only has the ends of their names.
 
     `flags`: kubectl's own, with which this person has found them.
     """

@@ -74,7 +74,9 @@ def show_changes(cluster: Cluster, terminal: Terminal, choice: Choice, now: date
 
 
 def _reach(pushed: JsonObject, changes: Sequence[Change], choice: Choice) -> Json:
-    """For each agent: the oldest of these changes, and the newest of each pool that had to make room."""
+    """For each agent: the oldest of these changes, and the newest of each pool that had to make
+    room.
+    """
     found: Json = {}
     for change in sorted(changes, key=lambda each: each.entry.at):
         found.setdefault(change.entry.by, {"oldest": render_time(change.entry.at)})
@@ -106,7 +108,8 @@ def _show_difference(terminal: Terminal, change: Change, verdict: str) -> None:
         sides[0] = manifest(entry.place, change.body["object"])
     for document, when in zip(sides, ("before", "after"), strict=True):
         document.get("metadata", {}).get("annotations", {}).pop(APPLIED, None)
-        if entry.place.kind == "secrets":  # as `kubectl diff` hides them; tools copy values into annotations
+        # As `kubectl diff` hides them; tools copy values into annotations.
+        if entry.place.kind == "secrets":
             for hidden in (document.get("data", {}), document.get("metadata", {}).get("annotations", {})):
                 hidden.update(dict.fromkeys(hidden, f"*** ({when})"))
     before, after = (to_yaml([each]).splitlines() if each else [] for each in sides)

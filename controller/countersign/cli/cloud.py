@@ -1,4 +1,6 @@
-"""`kubectl countersign cloud`: runs a command with a login to a cloud, once people have signed for it (docs/cloud.md)."""
+"""`kubectl countersign cloud`: runs a command with a login to a cloud, once people have signed for
+it (docs/cloud.md).
+"""
 
 import json
 import math
@@ -32,7 +34,10 @@ from countersign.workstation.terminal import Terminal
 
 _RENEW, _RETRY, _BEHIND = 120.0, 30.0, 2.0  # seconds
 _REQUEST: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{8,}\b")
-"""kubectl does not print the causes of a refusal. The form of a name never changes (signatures/statement.py)."""
+"""kubectl does not print the causes of a refusal.
+
+The form of a name never changes (signatures/statement.py).
+"""
 _EXAMPLES: Final = """\
   {program} cloud planner -- terraform plan -out=plan.out     an account that needs no signature
   {program} cloud deployer -- terraform apply plan.out        reviewers read what the plan destroys
@@ -68,7 +73,10 @@ def cloud_command(arguments: Sequence[str]) -> int:
 
 
 def run(cluster: Cluster, name: str, command: Sequence[str], folder: Path, terminal: Terminal, wait: Callable[[str], int]) -> int:
-    """The exit status. `folder`: only this user can read it. Raises CountersignError, without having started the command."""
+    """The exit status. `folder`: only this user can read it.
+
+    Raises CountersignError, without having started the command.
+    """
     from countersign.rules.cloud import login  # noqa: PLC0415  # `--help` does without the rules and TLS
     from countersign.workstation import aws  # noqa: PLC0415  # as above
     from countersign.workstation.cloud_intent import intent_of  # noqa: PLC0415  # as above
@@ -103,7 +111,10 @@ def run(cluster: Cluster, name: str, command: Sequence[str], folder: Path, termi
 
 
 def _entries(cluster: Cluster, name: str) -> list[CloudAccount]:
-    """What the environments say about one account. As in the webhook, entries that need signatures win. Raises CountersignError."""
+    """What the environments say about one account.
+
+    As in the webhook, entries that need signatures win. Raises CountersignError.
+    """
     from countersign.resources.schema import parse_environment  # noqa: PLC0415  # as in `run`
 
     try:
@@ -144,7 +155,10 @@ class Tokens:
         (self.folder / "request.json").write_text(json.dumps(asked), encoding="ascii")
 
     def first(self, digest: str) -> str:
-        """The change request to wait for; "" if a token came. `digest`: that of ours, since a refusal may name others. Raises CountersignError."""
+        """The change request to wait for; "" if a token came.
+
+        `digest`: that of ours, since a refusal may name others. Raises CountersignError.
+        """
         try:
             self._fetch(self.cluster)
         except KubectlError as error:
@@ -171,10 +185,14 @@ class Tokens:
             self._fetch(self.cluster)
 
     def renew(self) -> float:
-        """Seconds until the next call. The command is never stopped: Terraform would lose its state."""
+        """Seconds until the next call.
+
+        The command is never stopped: Terraform would lose its state.
+        """
         cluster = self.cluster.unattended()
         try:
-            self._ask(cluster, "?dryRun=All")  # after the signature's end, a real request would ask the reviewers again
+            # After the signature's end, a real request would ask the reviewers again.
+            self._ask(cluster, "?dryRun=All")
             self._fetch(cluster)
         except (KubectlError, OSError) as error:
             if isinstance(error, KubectlError) and error.forbidden:

@@ -1,5 +1,5 @@
-"""Shell completion. kubectl runs `kubectl_complete-countersign` with the words that were typed, and shows the words that it prints
-(https://kubernetes.io/docs/tasks/extend-kubectl/kubectl-plugins/).
+"""Shell completion. kubectl runs `kubectl_complete-countersign` with the words that were typed, and
+shows the words that it prints (https://kubernetes.io/docs/tasks/extend-kubectl/kubectl-plugins/).
 """
 
 import sys
@@ -18,11 +18,15 @@ _NAMES: Final = {
 """For each command that takes names, the kubectl arguments that list them."""
 _KEPT: Final = ("undo", "discard")
 _FILES: Final = ("--key", "--kubeconfig")
-_NO_FILES, _ALSO_FILES = ":4", ":0"  # cobra's ShellCompDirectiveNoFileComp and ShellCompDirectiveDefault
+# cobra's ShellCompDirectiveNoFileComp and ShellCompDirectiveDefault.
+_NO_FILES, _ALSO_FILES = ":4", ":0"
 
 
 def complete_words(words: Sequence[str], commands: Mapping[str, str]) -> int:
-    """`words`: the words after `kubectl countersign`; the last one is not finished. `commands`: each with its description."""
+    """`words`: the words after `kubectl countersign`; the last one is not finished.
+
+    `commands`: each with its description.
+    """
     *before, begun = words or [""]
     if not before:
         return _print((f"{name}\t{does}" for name, does in commands.items() if name.startswith(begun)), _NO_FILES)
@@ -32,7 +36,10 @@ def complete_words(words: Sequence[str], commands: Mapping[str, str]) -> int:
 
 
 def _names(words: Sequence[str]) -> list[str]:
-    """The names that may follow. Empty if kubectl fails, since an error would appear in the middle of the person's command line."""
+    """The names that may follow.
+
+    Empty if kubectl fails, since an error would appear in the middle of the person's command line.
+    """
     if words[0] not in (*_NAMES, *_KEPT) or words[-1].startswith("-"):
         return []
     parser = command_parser(words[0], "")

@@ -1,4 +1,6 @@
-"""`kubectl countersign confirm` and `delete`: people let their own changes through by touching a key, where an environment accepts that."""
+"""`kubectl countersign confirm` and `delete`: people let their own changes through by touching a
+key, where an environment accepts that.
+"""
 
 import re
 import time
@@ -111,7 +113,10 @@ def _host(public_key: str) -> str:
 
 
 def _on_the_page(cluster: Cluster, names: Sequence[str], me: str, host: str, terminal: Terminal, clock: Clock) -> int:
-    """Wait until the person has touched their passkey there. Returns 1 if they did not, or if one of the changes is not theirs to confirm."""
+    """Wait until the person has touched their passkey there.
+
+    Returns 1 if they did not, or if one of the changes is not theirs to confirm.
+    """
     asked: list[str] = []
 
     def choose(request: JsonObject) -> int:

@@ -46,7 +46,10 @@ def discard_command(arguments: Sequence[str]) -> int:
 
 
 def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool = False) -> int:
-    """Delete the kept data of one deletion; without a name, of all. Returns when the disks are gone. Raises CountersignError."""
+    """Delete the kept data of one deletion; without a name, of all.
+
+    Returns when the disks are gone. Raises CountersignError.
+    """
     chosen = records(cluster)
     if name:
         if (found := newest(cluster, terminal, chosen, name)) is None:
@@ -87,7 +90,10 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
 
 
 def discard_changes(cluster: Cluster, terminal: Terminal, name: str, *, yes: bool = False, secret: bool = False) -> int:
-    """Delete one change, or all of one object. `secret`: only the old values of a Secret; `changes` still lists it. Raises CountersignError."""
+    """Delete one change, or all of one object.
+
+    `secret`: only the old values of a Secret; `changes` still lists it. Raises CountersignError.
+    """
     store = Store(cluster)
     entries = [each for each in store.chosen(Choice(names=[name])) if not secret or each.place.kind == "secrets"]
     if not entries:
@@ -107,7 +113,9 @@ def discard_changes(cluster: Cluster, terminal: Terminal, name: str, *, yes: boo
 
 
 def _wait(cluster: Cluster, terminal: Terminal, chosen: Sequence[Record], volumes: Mapping[str, JsonObject]) -> None:
-    """Wait until the operator has restored the old policies, and the storage drivers have deleted the disks. Raises CountersignError."""
+    """Wait until the operator has restored the old policies, and the storage drivers have deleted
+    the disks. Raises CountersignError.
+    """
     left: list[str] = []
 
     def done() -> bool:

@@ -43,7 +43,10 @@ _REMEDIES: Final = {
 }
 """By a condition's reason or type. Used if the operator's own sentence names no remedy."""
 _CHARTS_OWN: Final = "system-namespaces"
-"""The chart creates it for kube-system and the like. With a selector in `default`, it may have none of them."""
+"""The chart creates it for kube-system and the like.
+
+With a selector in `default`, it may have none of them.
+"""
 _REPORTED: Final = {"environment": frozenset({"InForce"}), "agent": frozenset({"InForce", "Held"})}
 """Without these conditions, the operator has not checked the environment or agent yet."""
 _INDIRECT: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
@@ -112,14 +115,16 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
     own_namespace = next((text(subject, "namespace") for each in bindings or () for subject in items(each, "subjects")), "countersign")
     avoid = {own_namespace, *(text(request, "spec", "target", "name") for request in approved)}
     absent = {} if accounts is None else {text(each, "metadata", "name"): absent_accounts(each, accounts) for each in identities}
-    identities = sorted(identities, key=lambda each: bool(absent.get(text(each, "metadata", "name"))))  # an agent that exists proves more
+    # An agent that exists proves more.
+    identities = sorted(identities, key=lambda each: bool(absent.get(text(each, "metadata", "name"))))
     empty = set() if namespaces is None else _without_namespaces(environments, namespaces)
     people = _people([each for each in environments if text(each, "metadata", "name") not in empty])
     ours = [each for each in deployments or () if text(each, "metadata", "namespace") == own_namespace]
     proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
     return [
         proof,
-        *([] if proof.state is State.FAILED and people.state is State.OK else [people]),  # else nobody is held back
+        # Else nobody is held back.
+        *([] if proof.state is State.FAILED and people.state is State.OK else [people]),
         *_absent(absent, accounts),
         *_operator(None if bindings is None else leases, own_namespace, now),
         *_pods(ours, own_namespace),
@@ -155,7 +160,10 @@ def _holding_people(environments: Iterable[JsonObject]) -> list[JsonObject]:
 
 
 def _without_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
-    """Before `protect` existed, these held only data back. Newer ones look the same, so this is no problem to check."""
+    """Before `protect` existed, these held only data back.
+
+    Newer ones look the same, so this is no problem to check.
+    """
     lines = []
     for each in _holding_people(environments):
         if not text(each, "spec", "protect"):
@@ -169,7 +177,10 @@ def _without_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
 
 
 def _owners(namespaces: Iterable[JsonObject], ours: Iterable[JsonObject]) -> Iterator[Finding]:
-    """The controllers of these kinds will create more namespaces with owners. `ours`: the Deployments, which have the chart's value."""
+    """The controllers of these kinds will create more namespaces with owners.
+
+    `ours`: the Deployments, which have the chart's value.
+    """
     from countersign.resources.data_owners import NAMESPACE_FOUNDERS  # noqa: PLC0415  # as in `_proof`
 
     owned: dict[str, list[str]] = {}
@@ -280,7 +291,9 @@ def _operator(leases: Sequence[JsonObject] | None, own_namespace: str, now: date
 
 
 def _pods(deployments: Iterable[JsonObject], own_namespace: str) -> Iterator[Finding]:
-    """While one pod works, everything does: nothing else here would tell that the other has been down for weeks."""
+    """While one pod works, everything does: nothing else here would tell that the other has been
+    down for weeks.
+    """
     counted = [(each, mapping(each, "status").get("readyReplicas", 0), mapping(each, "spec").get("replicas", 1)) for each in deployments]
     if missing := [f"{text(each, 'metadata', 'name')} ({ready} of {wanted})" for each, ready, wanted in counted if ready < wanted]:
         remedy = f"kubectl -n {own_namespace} get pods; {MANUAL}operations.md#countersignreplicadown"
@@ -288,7 +301,10 @@ def _pods(deployments: Iterable[JsonObject], own_namespace: str) -> Iterator[Fin
 
 
 def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]:
-    """The operator's conditions of environments or agents. Objects with the same message share one finding."""
+    """The operator's conditions of environments or agents.
+
+    Objects with the same message share one finding.
+    """
     said: dict[Finding, list[str]] = {}
     for each in objects:
         name = text(each, "metadata", "name")
@@ -320,7 +336,10 @@ def _reported(each: JsonObject) -> dict[str, str]:
 
 
 def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
-    """Direct bypasses need a person's attention. Indirect ones are normal: the chart's own role for agents has some."""
+    """Direct bypasses need a person's attention.
+
+    Indirect ones are normal: the chart's own role for agents has some.
+    """
     direct: dict[str, list[str]] = {}
     indirect: dict[str, None] = {}  # a dict, so that the gravest stay first
     for identity in identities:
@@ -356,7 +375,10 @@ def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
 
 
 def _collected(daemon_sets: Sequence[JsonObject] | None, own_namespace: str) -> Finding:
-    """Whether something collects the decision log. Log collectors have many names, but all of them read the same folders on the nodes."""
+    """Whether something collects the decision log.
+
+    Log collectors have many names, but all of them read the same folders on the nodes.
+    """
     remedy = f"ship the output of the pods in {own_namespace}: {MANUAL}operations.md#the-decision-log"
     if daemon_sets is None:
         return Finding(State.CHECK, "You may not list DaemonSets, so it is unknown whether anything ships the decision log.", remedy)

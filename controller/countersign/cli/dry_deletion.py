@@ -1,6 +1,8 @@
-"""Proves that agents are held back: it deletes a namespace as an agent, by a dry run, and reads the API server's answer.
+"""Proves that agents are held back: it deletes a namespace as an agent, by a dry run, and reads the
+API server's answer.
 
-`doctor` impersonates a registered agent, and creates nothing. `selftest` may not impersonate anybody, so it creates its own agent.
+`doctor` impersonates a registered agent, and creates nothing. `selftest` may not impersonate
+anybody, so it creates its own agent.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -17,13 +19,17 @@ from countersign.resources.types import AgentIdentity, Mode, Namespace, Protecte
 from countersign.workstation.kubectl import Cluster, KubectlError
 
 _IMMORTAL: Final = frozenset({"default", "kube-system", "kube-public"})
-"""The API server itself refuses to delete these (its plugin NamespaceLifecycle), before it asks anybody."""
+"""The API server itself refuses to delete these (its plugin NamespaceLifecycle), before it asks
+anybody.
+"""
 _MAY_DELETE: Final = "system:masters"
 """RBAC lets this group do anything, so that the request gets as far as admission."""
 _REFUSED: Final = "Error from server"
 NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Only the namespaces of other environments are protected."
 CREATE_DEFAULT: Final = "run helm upgrade with --set default.registration=Closed, which creates it again"
-"""Registration counts as closed while `default` is missing, so the webhook refuses one that would open it."""
+"""Registration counts as closed while `default` is missing, so the webhook refuses one that would
+open it.
+"""
 
 
 class AttemptOutcome(Enum):
@@ -61,7 +67,10 @@ class Attempt:
         return AttemptOutcome.OTHER
 
     def failure(self, agent: str, environment: ProtectedEnvironment, *, registered: bool, namespace: str) -> str:
-        """What is wrong, then where to look. `registered`: whether the webhook configuration exists. `namespace`: Countersign's own."""
+        """What is wrong, then where to look.
+
+        `registered`: whether the webhook configuration exists. `namespace`: Countersign's own.
+        """
         operator = f"kubectl -n {namespace} logs deployment/countersign-operator"
         webhook = f"kubectl -n {namespace} get pods; kubectl -n {namespace} logs deployment/countersign-webhook"
         match self.outcome:
@@ -90,7 +99,10 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class DryDeletion:
-    """A dry run that deletes `namespace` as `user`. The user is the agent `agent`, and `environment` protects the namespace."""
+    """A dry run that deletes `namespace` as `user`.
+
+    The user is the agent `agent`, and `environment` protects the namespace.
+    """
 
     agent: str
     user: UserInfo
@@ -107,8 +119,11 @@ class DryDeletion:
                 self.namespace,
                 "--dry-run=server",
                 "--wait=false",
-                "--interactive=false",  # a person's own default could make kubectl ask first, and delete nothing
-                "--warnings-as-errors",  # otherwise kubectl does not hand us the warning that an environment in Audit mode gives
+                # A person's own default could make kubectl ask first, and delete nothing.
+                "--interactive=false",
+                # Otherwise kubectl does not hand us the warning that an environment in Audit mode
+                # gives.
+                "--warnings-as-errors",
                 f"--as={self.user.username}",
                 *(f"--as-group={group}" for group in groups),
             )
@@ -125,7 +140,8 @@ def choose(
 ) -> DryDeletion | None:
     """An environment in Enforce mode if there is one. None if no agent or no namespace is suitable.
 
-    `avoid`: further namespaces whose answer would prove nothing. An agent may delete a namespace that it created itself.
+    `avoid`: further namespaces whose answer would prove nothing. An agent may delete a namespace
+    that it created itself.
     """
     # kubectl cannot impersonate extra values in all its versions.
     users = [(identity.meta.name, user) for identity in identities for user in bearers(identity, Rbac({}, ()))[1:] if not user.extra]

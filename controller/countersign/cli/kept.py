@@ -1,6 +1,9 @@
-"""Finds the data of signed deletions that the operator still keeps. Each deletion has a record: a ConfigMap in Countersign's own namespace.
+"""Finds the data of signed deletions that the operator still keeps.
 
-Agents may not write in this namespace. Otherwise an agent could change a record, and `undo` would create its objects with a person's rights.
+Each deletion has a record: a ConfigMap in Countersign's own namespace.
+
+Agents may not write in this namespace. Otherwise an agent could change a record, and `undo` would
+create its objects with a person's rights.
 """
 
 import json
@@ -30,13 +33,19 @@ from countersign.workstation.terminal import NoTerminalError, Terminal
 _SECONDS: Final = 0.5
 _SOON: Final = 4
 _PATIENCE: Final = 240
-"""The number of checks, `_SECONDS` apart: after `_SOON` the command says what it waits for, after `_PATIENCE` it fails."""
+"""The number of checks, `_SECONDS` apart: after `_SOON` the command says what it waits for, after
+`_PATIENCE` it fails.
+"""
 
-_FEW: Final = 10  # kubectl asks for each name alone, and for only five a second; so more are picked from the whole list
+# kubectl asks for each name alone, and for only five a second; so more are picked from the whole
+# list.
+_FEW: Final = 10
 
 
 class Record(NamedTuple):
-    """`told`: the member `data.record`, with target, requester, signers, approved, until, volumes and notCopied. `packed`: the manifests."""
+    """`told`: the member `data.record`, with target, requester, signers, approved, until, volumes
+    and notCopied. `packed`: the manifests.
+    """
 
     name: str
     own_namespace: str
@@ -64,12 +73,17 @@ class Record(NamedTuple):
 
     @property
     def called(self) -> str:
-        """The name that people type: `payments`, or `payments/data` for an object in a namespace."""
+        """The name that people type: `payments`, or `payments/data` for an object in a
+        namespace.
+        """
         return "/".join(filter(None, (text(self.target, "namespace"), text(self.target, "name"))))
 
     @property
     def namespaces(self) -> list[str]:
-        """The namespaces of its claims. A cluster-scoped owner may have claims in several namespaces."""
+        """The namespaces of its claims.
+
+        A cluster-scoped owner may have claims in several namespaces.
+        """
         if self.is_namespace:
             return [text(self.target, "name")]
         found = {text(each, "claim").partition("/")[0] for each in items(self.told, "volumes")}
@@ -85,7 +99,10 @@ class Record(NamedTuple):
         return signed_in(self.told, unused=ANNOTATION_UNUSED in self.annotations)
 
     def copies(self) -> list[Change]:
-        """Its claims, as if the history had them. A record of an earlier version has other kinds, too."""
+        """Its claims, as if the history had them.
+
+        A record of an earlier version has other kinds, too.
+        """
         from base64 import b64decode  # noqa: PLC0415  # only undo needs them
         from gzip import decompress  # noqa: PLC0415  # the same
 
@@ -112,7 +129,9 @@ class Record(NamedTuple):
 
 @contextmanager
 def own_login(cluster: Cluster, command: str) -> Iterator[None]:
-    """Explains a missing right: people read which one, agents read whom to ask. `command`: the command that another person can run.
+    """Explains a missing right: people read which one, agents read whom to ask.
+
+    `command`: the command that another person can run.
 
     Raises CountersignError.
     """
@@ -132,7 +151,8 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
 
 def records(cluster: Cluster) -> list[Record]:
     """The newest first. Raises CountersignError."""
-    # This binding names Countersign's namespace. Agents cannot change the binding, but they could create a namespace with any name.
+    # This binding names Countersign's namespace. Agents cannot change the binding, but they could
+    # create a namespace with any name.
     binding = present(cluster, "clusterrolebindings", ["countersign-operator"])
     if not binding:
         raise CountersignError(NOT_INSTALLED)
@@ -155,7 +175,10 @@ def records(cluster: Cluster) -> list[Record]:
 
 
 def newest(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: str) -> Record | None:
-    """The record of the latest deletion of the object with this name. Raises CountersignError for a namespace that still has all."""
+    """The record of the latest deletion of the object with this name.
+
+    Raises CountersignError for a namespace that still has all.
+    """
     found = [each for each in kept if name in (each.name, each.called)]
     if not found:
         return None
@@ -176,7 +199,8 @@ def newest(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: s
 def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
     """The names of the records whose deletion was never made. Raises KubectlError.
 
-    A signed deletion of a namespace also allows those of its objects alone. So it counts as made once one of them is gone.
+    A signed deletion of a namespace also allows those of its objects alone. So it counts as made
+    once one of them is gone.
     """
     asked: dict[tuple[str, str], list[str]] = {}
     for each in kept:
@@ -209,7 +233,10 @@ def has_released(record: Record, volumes: Mapping[str, JsonObject]) -> bool:
 
 
 def revoke(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime) -> None:
-    """End the signatures of these records. Otherwise they would delete again what comes back. Raises CountersignError."""
+    """End the signatures of these records.
+
+    Otherwise they would delete again what comes back. Raises CountersignError.
+    """
     for record in kept:
         mark(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
 
@@ -247,7 +274,10 @@ def marked_volumes(cluster: Cluster) -> Mapping[str, JsonObject]:
 
 
 def mark(cluster: Cluster, record: Record, notes: Mapping[str, str | None], *, dry_run: bool = False) -> None:
-    """Write annotations on a record. A dry run checks early whether this person may do it. Raises KubectlError."""
+    """Write annotations on a record.
+
+    A dry run checks early whether this person may do it. Raises KubectlError.
+    """
     patch = json.dumps({"metadata": {"annotations": notes}})
     document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": record.name, "namespace": record.own_namespace}}
     cluster.write("patch", document, "--type=merge", f"--patch={patch}", *(["--dry-run=server"] if dry_run else []))
@@ -273,7 +303,9 @@ def ask(terminal: Terminal, question: str, option: str) -> str:
 
 
 def deleted(record: Record, volumes: Mapping[str, JsonObject], now: datetime) -> str:
-    """How long ago the deletion was made: when its volumes were released, or without volumes, when people approved it."""
+    """How long ago the deletion was made: when its volumes were released, or without volumes, when
+    people approved it.
+    """
     disks = (volumes.get(text(each, "name"), {}) for each in items(record.told, "volumes"))
     times = [text(each, "status", "lastPhaseTransitionTime") for each in disks if text(each, "status", "phase") == "Released"]
     return f"{in_one_unit(now - parse_time(max(times, default='') or text(record.told, 'approved')))} ago"

@@ -79,7 +79,10 @@ def _time(written: str) -> datetime:
 
 
 class Store:
-    """The history of a cluster. `namespace` is "" if its Countersign has none. All methods raise KubectlError."""
+    """The history of a cluster.
+
+    `namespace` is "" if its Countersign has none. All methods raise KubectlError.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -156,7 +159,10 @@ def everything(cluster: Cluster, collection: str, selector: str = "") -> Iterato
 
 
 def look(cluster: Cluster, places: Iterable[Place]) -> Mapping[Place, JsonObject | None]:
-    """The objects as they are now: empty if one is gone, None if this person may not read it. Raises KubectlError."""
+    """The objects as they are now: empty if one is gone, None if this person may not read it.
+
+    Raises KubectlError.
+    """
     kinds: dict[Place, dict[str, set[Place]]] = {}
     for place in places:
         kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(place.namespace, set()).add(place)

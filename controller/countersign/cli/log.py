@@ -1,4 +1,6 @@
-"""`countersign log show|verify [FILE|-]`: read a decision log, and find changed or missing records in it."""
+"""`countersign log show|verify [FILE|-]`: read a decision log, and find changed or missing records
+in it.
+"""
 
 import argparse
 import os
@@ -73,7 +75,9 @@ def _parser(name: str, description: str) -> argparse.ArgumentParser:
 
 
 def verify_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: the log is intact. 1: records were changed or are missing. 2: there was nothing to verify."""
+    """Exit status 0: the log is intact. 1: records were changed or are missing. 2: there was
+    nothing to verify.
+    """
     parser = _parser("verify", "Verify the webhook's decision log (its standard output).")
     parser.add_argument(
         "--rotated",
@@ -104,7 +108,9 @@ def verify_command(arguments: Sequence[str]) -> int:
 def read_log(
     file: str, read: Callable[[Iterable[str]], T], entries: Callable[[TextIOWrapper], Iterator[str]] = entries_of, *, quiet: bool = False
 ) -> T:
-    """The result of `read` for the entries of a file, or of standard input (-). `quiet`: do not show progress.
+    """The result of `read` for the entries of a file, or of standard input (-).
+
+    `quiet`: do not show progress.
 
     Raises CountersignError if it cannot be read.
     """

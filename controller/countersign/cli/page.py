@@ -1,4 +1,6 @@
-"""`kubectl countersign page`: shows the page at a port of this machine, for people who may forward ports to Countersign's pods."""
+"""`kubectl countersign page`: shows the page at a port of this machine, for people who may forward
+ports to Countersign's pods.
+"""
 
 import re
 import subprocess

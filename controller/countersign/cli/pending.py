@@ -1,4 +1,7 @@
-"""`kubectl countersign`: lists the change requests that wait for signatures. Those that this person can sign come first."""
+"""`kubectl countersign`: lists the change requests that wait for signatures.
+
+Those that this person can sign come first.
+"""
 
 import time
 from collections.abc import Sequence
@@ -35,7 +38,10 @@ _PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pend
 _WIDEST: Final = 36
 _SECONDS: Final = 2.0
 _REFUSALS: Final = 5
-"""So many in a row end the watching. An API server that has just started refuses some requests that it soon allows."""
+"""So many in a row end the watching.
+
+An API server that has just started refuses some requests that it soon allows.
+"""
 
 _EXAMPLES: Final = """\
   {program}           what waits for you, and what waits for others
@@ -67,7 +73,10 @@ def _pending(cluster: Cluster) -> Sequence[JsonObject]:
 
 
 def _next(cluster: Cluster, terminal: Terminal) -> Sequence[JsonObject]:
-    """After a pause, what waits then. Outlasts an outage. Raises KubectlError where trying again is of no use."""
+    """After a pause, what waits then.
+
+    Outlasts an outage. Raises KubectlError where trying again is of no use.
+    """
     told, refusals = "", 0
     while True:
         time.sleep(_SECONDS)
@@ -83,7 +92,9 @@ def _next(cluster: Cluster, terminal: Terminal) -> Sequence[JsonObject]:
 
 
 def _me(cluster: Cluster) -> str:
-    """The name of the person's Reviewer, or "". Agents may not read Reviewers, and are never Reviewers."""
+    """The name of the person's Reviewer, or "". Agents may not read Reviewers, and are never
+    Reviewers.
+    """
     try:
         username, reviewers = at_once(lambda: username_of(cluster), lambda: cluster.read("get", REVIEWERS))
     except KubectlError as error:
@@ -94,7 +105,9 @@ def _me(cluster: Cluster) -> str:
 
 
 def show_pending(pending: Sequence[JsonObject], me: str, terminal: Terminal, now: datetime, flags: Sequence[str] = ()) -> None:
-    """`me`: the name of the Reviewer who looks, or "". `flags`: kubectl's own, which the commands to copy need as well."""
+    """`me`: the name of the Reviewer who looks, or "". `flags`: kubectl's own, which the commands
+    to copy need as well.
+    """
     own = [request for request in pending if can_confirm(me, request)]
     mine: list[JsonObject] = []
     others: list[JsonObject] = []

@@ -1,6 +1,9 @@
-"""`countersign posture [FILE]`: finds the bypasses that the agents' rights leave open. It only reads roles and bindings.
+"""`countersign posture [FILE]`: finds the bypasses that the agents' rights leave open.
 
-It needs no operator, and with a file no cluster. `doctor` also shows the operator's findings, which include other authorizers.
+It only reads roles and bindings.
+
+It needs no operator, and with a file no cluster. `doctor` also shows the operator's findings, which
+include other authorizers.
 """
 
 import json
@@ -41,7 +44,9 @@ _UNUSABLE: Final = 2
 
 
 def posture_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: every agent is held. 1: at least one has a direct bypass. 2: that could not be found out."""
+    """Exit status 0: every agent is held. 1: at least one has a direct bypass. 2: that could not be
+    found out.
+    """
     parser = command_parser("posture", "Tell which bypasses of Countersign the agents' roles and bindings leave open.", _EXAMPLES)
     parser.add_argument("file", nargs="?", metavar="FILE", help="read this file instead of the cluster; - is standard input")
     parser.add_argument("--agent", metavar="NAME", help="only this AgentIdentity")
@@ -70,7 +75,10 @@ def posture_command(arguments: Sequence[str]) -> int:
 
 
 def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
-    """The posture of each agent in a List that kubectl wrote. Raises ValueError if a needed kind is missing, and WireError for a broken object of ours."""
+    """The posture of each agent in a List that kubectl wrote.
+
+    Raises ValueError if a needed kind is missing, and WireError for a broken object of ours.
+    """
     found: dict[str, list[Any]] = {}
     for each in items(listed, "items"):
         found.setdefault(text(each, "kind"), []).append(each)

@@ -1,4 +1,6 @@
-"""`countersign webhook`, `countersign operator` and `countersign serve-page`: what the pods of a cluster run, configured by COUNTERSIGN_* in the environment."""
+"""`countersign webhook`, `countersign operator` and `countersign serve-page`: what the pods of a
+cluster run, configured by COUNTERSIGN_* in the environment.
+"""
 
 import argparse
 import logging

@@ -23,7 +23,9 @@ _OWN_WORK: Final = "24h"
 _SHOWN: Final = 20
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _TAKEN: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
-"""Names of namespaces that cannot be the name of their environment, since another environment has it."""
+"""Names of namespaces that cannot be the name of their environment, since another environment has
+it.
+"""
 
 _PRODUCTION: Final = re.compile(r"(?<![a-z])(?<!non[-_.])(?<!pre[-_.])(prod|production|prd)(?![a-z])", re.IGNORECASE)
 """Matches a name or label of a namespace that looks like production."""
@@ -91,10 +93,13 @@ def environment(
     *,
     confirm: bool = False,
 ) -> Json:
-    """The new environment. Fields that are not given stay as in `old`, the existing environment, and in the same order.
+    """The new environment.
 
-    The environment has the name of the namespace, except for the namespace `default`: the environment `default` protects the whole cluster.
-    With `labels`, it covers all namespaces with these labels, and `namespace` is the name of the environment. Raises CountersignError.
+    Fields that are not given stay as in `old`, the existing environment, and in the same order.
+
+    The environment has the name of the namespace, except for the namespace `default`: the
+    environment `default` protects the whole cluster. With `labels`, it covers all namespaces with
+    these labels, and `namespace` is the name of the environment. Raises CountersignError.
     """
     if labels and namespace == DEFAULT_ENVIRONMENT:
         raise CountersignError(
@@ -123,7 +128,10 @@ def environment(
 
 
 def live(cluster: Cluster, namespace: str, labels: Mapping[str, str] | None = None) -> JsonObject:
-    """The existing environment of a namespace, or an empty object. Raises CountersignError if the namespace does not exist, or if the environment covers others."""
+    """The existing environment of a namespace, or an empty object.
+
+    Raises CountersignError if the namespace does not exist, or if the environment covers others.
+    """
     if not labels:
         cluster.read("get", "namespaces", namespace)
     wanted = environment(namespace, labels=labels)
@@ -142,7 +150,10 @@ def _labels_of(document: JsonObject) -> JsonObject:
 
 
 def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) -> Iterator[str]:
-    """Lines that list the namespaces in the environment, and others that look like production. Raises CountersignError."""
+    """Lines that list the namespaces in the environment, and others that look like production.
+
+    Raises CountersignError.
+    """
     from countersign.resources.schema import parse_environment, parse_namespace  # noqa: PLC0415  # `--help` does without the schemas
 
     made = parse_environment(document)
@@ -165,7 +176,8 @@ def check(cluster: Cluster, document: JsonObject) -> None:
     able = [
         name_of(each) for each in people if items(each, "spec", "keys") and (not teams or set(teams) & set(items(each, "spec", "teams")))
     ]
-    spare = 1 if len(able) == len(people) else 0  # one person asks to register another Reviewer, and so cannot sign for it
+    # One person asks to register another Reviewer, and so cannot sign for it.
+    spare = 1 if len(able) == len(people) else 0
     if len(able) < required + spare:
         raise CountersignError(
             f"{required} must sign, and {len(able)} can{' (' if able else ''}{', '.join(able)}{')' if able else ''}. "

@@ -1,6 +1,8 @@
-"""`kubectl countersign report`: counts held changes, changes that Audit mode would have held, and how long people took to sign.
+"""`kubectl countersign report`: counts held changes, changes that Audit mode would have held, and
+how long people took to sign.
 
-It reads change requests, which the cluster keeps for a limited time (value keepEnded), or a stored decision log of any length.
+It reads change requests, which the cluster keeps for a limited time (value keepEnded), or a stored
+decision log of any length.
 """
 
 import contextlib
@@ -38,14 +40,19 @@ _TITLES: Final = ("REQUESTER", "ENVIRONMENTS", "HELD", "AUDIT", "APPROVED", "REJ
 
 _MANY: Final = 2**31
 _KEPT: Final = timedelta(days=7, minutes=1)
-"""How long a cluster keeps ended change requests by default, and a little more than --since looks back by default."""
+"""How long a cluster keeps ended change requests by default, and a little more than --since looks
+back by default.
+"""
 
 
 @dataclass(slots=True)
 class Case:
-    """One change, even if somebody asked for it several times. `audit`: the change was allowed because the environments are in Audit mode.
+    """One change, even if somebody asked for it several times.
 
-    `losses`: the losses, with the field names of a change request. None if nobody counted them, or if an older version wrote the record.
+    `audit`: the change was allowed because the environments are in Audit mode.
+
+    `losses`: the losses, with the field names of a change request. None if nobody counted them, or
+    if an older version wrote the record.
     `signed`: the time of the last signature. It is only used if the change was `approved`.
     """
 
@@ -63,9 +70,12 @@ class Case:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The cases of one requester in the same environments. Times are in seconds, and None if nothing was approved.
+    """The cases of one requester in the same environments.
 
-    `losing`: how many `audit` cases lost something for good; `losses`: what all of them lost. `uncounted`: for how many it is unknown.
+    Times are in seconds, and None if nothing was approved.
+
+    `losing`: how many `audit` cases lost something for good; `losses`: what all of them lost.
+    `uncounted`: for how many it is unknown.
     """
 
     requester: str
@@ -180,7 +190,9 @@ def case_of(request: JsonObject) -> Case:
 
 
 def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[Case]:
-    """The changes that somebody asked for after `since` for the first time. The records may have any order. Dry runs do not count.
+    """The changes that somebody asked for after `since` for the first time.
+
+    The records may have any order. Dry runs do not count.
 
     In the log, a change counts as approved when the webhook has allowed it.
     """
@@ -197,8 +209,10 @@ def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[
                 signed[request] = max(at, signed.get(request, at))
                 rejected |= {request} if verdict == "Reject" else set()
             continue
-        # In Audit mode there is no change request, and the API server may ask several times about one change.
-        key = request or sha256([record.get(part) for part in ("user", "operation", "target")])  # which takes a third of the memory
+        # In Audit mode there is no change request, and the API server may ask several times about
+        # one change.
+        # Which takes a third of the memory.
+        key = request or sha256([record.get(part) for part in ("user", "operation", "target")])
         if at < since:
             older.add(key)
             continue
@@ -237,7 +251,10 @@ def _time(record: JsonObject) -> datetime:
 
 
 def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
-    """The people among the requesters who could not confirm their own changes. Raises KubectlError."""
+    """The people among the requesters who could not confirm their own changes.
+
+    Raises KubectlError.
+    """
     reviewers = items(cluster.read("get", f"reviewers.{GROUP}"), "items")
     able = {username for each in reviewers if items(each, "spec", "confirmingKeys") for username in items(each, "spec", "usernames")}
     people = {row.requester for row in rows if not names_a_machine(row.requester)}

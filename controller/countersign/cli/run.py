@@ -1,4 +1,6 @@
-"""`kubectl countersign run` and `kubeconfig`: start an agent under its own identity, not under the person's."""
+"""`kubectl countersign run` and `kubeconfig`: start an agent under its own identity, not under the
+person's.
+"""
 
 import argparse
 import json
@@ -132,7 +134,8 @@ def run_agent(
                 terminal.say(sentence)
         _tell_what_it_reaches(terminal, agent, left_out)
 
-        late = set[str]()  # tokens that could not be renewed: the person reads this only once for each
+        # Tokens that could not be renewed: the person reads this only once for each.
+        late = set[str]()
 
         def renew() -> float:
             for token in own.tokens:
@@ -141,7 +144,8 @@ def run_agent(
                 except (CountersignError, OSError) as error:
                     if token.ends not in late:
                         late.add(token.ends)
-                        with suppress(OSError):  # the terminal may be closed while the agent goes on
+                        # The terminal may be closed while the agent goes on.
+                        with suppress(OSError):
                             terminal.say(f"The token of {agent} could not be renewed yet, and ends at {token.ends}: {error}")
             return own.due(SystemClock().now())
 
@@ -150,7 +154,10 @@ def run_agent(
 
 
 def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator[Part]:
-    """Log the agent in to a cluster. Yields sentences that the person should read. Raises CountersignError."""
+    """Log the agent in to a cluster.
+
+    Yields sentences that the person should read. Raises CountersignError.
+    """
     identity = identity_of(cluster, agent)
     username = own.add(cluster, identity, namespace)
     how = "not as you" if account_in(identity) else "known as an agent, with the rights of that login"
@@ -175,7 +182,10 @@ def _tell_what_it_reaches(terminal: Terminal, agent: str, left_out: Sequence[str
 
 
 def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
-    """Whether the person is a sponsor of this agent, under any of their usernames. True if they have no right to find out."""
+    """Whether the person is a sponsor of this agent, under any of their usernames.
+
+    True if they have no right to find out.
+    """
     sponsors = set(map(folded, items(identity, "spec", "sponsors")))
     try:
         username = username_of(cluster)
@@ -190,7 +200,10 @@ def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
 
 
 def make_agent(cluster: Cluster, agent: str, only_in: str, terminal: Terminal, *, yes: bool = False) -> None:
-    """Create the missing objects of the agent, after the person has agreed. Raises CountersignError if another agent has the name."""
+    """Create the missing objects of the agent, after the person has agreed.
+
+    Raises CountersignError if another agent has the name.
+    """
     documents = agent_documents(agent, [username_of(cluster)], new_namespace=True, only_in=[only_in] if only_in else [])
     identity = next(each for each in documents if each["kind"] == "AgentIdentity")
     if live := existing(cluster, identity):

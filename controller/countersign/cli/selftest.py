@@ -1,7 +1,9 @@
-"""`countersign selftest [--within SECONDS]`: tests with a temporary agent whether deleting a namespace is refused.
+"""`countersign selftest [--within SECONDS]`: tests with a temporary agent whether deleting a
+namespace is refused.
 
-`helm test` runs it, with the rights in templates/tests/selftest.yaml. At the end, it deletes the objects that it created. If people would have to
-sign for that (`default` protects from Everyone), it leaves the objects, says so, and uses them again in its next run.
+`helm test` runs it, with the rights in templates/tests/selftest.yaml. At the end, it deletes the
+objects that it created. If people would have to sign for that (`default` protects from Everyone),
+it leaves the objects, says so, and uses them again in its next run.
 """
 
 import argparse
@@ -52,7 +54,9 @@ class SelfTestResult:
 
 
 def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) -> int:
-    """Exit status 0: refused (in Audit mode: recorded). 1: not refused. 2: the test could not run."""
+    """Exit status 0: refused (in Audit mode: recorded). 1: not refused. 2: the test could not
+    run.
+    """
     parser = argparse.ArgumentParser(
         prog="countersign selftest",
         description="Test that Countersign refuses an agent's deletion of a namespace. A temporary agent asks for it, by a dry run.",
@@ -71,7 +75,9 @@ def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = 
 
 
 async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
-    """Run the test with the credentials of the pod, or those in COUNTERSIGN_API_SERVER and similar variables. Raises SettingsError and ApiError."""
+    """Run the test with the credentials of the pod, or those in COUNTERSIGN_API_SERVER and similar
+    variables. Raises SettingsError and ApiError.
+    """
     found = api_of(environment)
     if found is None:
         raise SettingsError(
@@ -129,7 +135,8 @@ class SelfTest:
             default = parse_environment(await self.api.get(f"{_OURS}/protectedenvironments/{DEFAULT_ENVIRONMENT}"))
         except NotFoundError:
             return SelfTestResult(passed=False, lines=(f"{NO_DEFAULT} Remedy: {CREATE_DEFAULT}",))
-        labels = labels_for(default.selector) | {"kubernetes.io/metadata.name": NAME}  # which the API server sets, whatever one writes
+        # Which the API server sets, whatever one writes.
+        labels = labels_for(default.selector) | {"kubernetes.io/metadata.name": NAME}
         if not default.covers(NAME, labels):
             return SelfTestResult(passed=False, lines=(_not_covered(labels),))
         objects = self._objects(labels)
@@ -169,10 +176,15 @@ class SelfTest:
             await asyncio.sleep(_PAUSE)
 
     async def _attempt(self, objects: Sequence[tuple[str, JsonObject]]) -> Attempt:
-        """Create the missing objects, then try the deletion. If Countersign's webhook fails, creating them already fails: that is a result too."""
+        """Create the missing objects, then try the deletion.
+
+        If Countersign's webhook fails, creating them already fails: that is a result too.
+        """
         try:
             for collection, body in objects:
-                with suppress(ConflictError):  # an earlier run left it, or it is still being deleted: then the next attempt creates it
+                # An earlier run left it, or it is still being deleted: then the next attempt
+                # creates it.
+                with suppress(ConflictError):
                     await self.api.create(collection, body)
             path = f"{_NAMESPACES}/{self.namespace}/serviceaccounts/{AGENT_ACCOUNT}/token"
             wanted = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": _TOKEN_SECONDS}}

@@ -1,4 +1,6 @@
-"""`kubectl countersign show`: describes a change request, in the order in which a reviewer needs the facts."""
+"""`kubectl countersign show`: describes a change request, in the order in which a reviewer needs
+the facts.
+"""
 
 import re
 from collections import Counter

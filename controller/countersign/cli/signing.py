@@ -1,4 +1,6 @@
-"""Lets one person read change requests in a terminal and sign them, and shows whether the signature counts."""
+"""Lets one person read change requests in a terminal and sign them, and shows whether the signature
+counts.
+"""
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -60,7 +62,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
     patience: float
 
     def all_of(self, found: Iterable[JsonObject | CountersignError]) -> int:
-        """First report the requests that this person cannot sign. Then show and sign the others: as one list if possible, otherwise one by one."""
+        """First report the requests that this person cannot sign.
+
+        Then show and sign the others: as one list if possible, otherwise one by one.
+        """
         asked: list[_Asked] = []
 
         def choose(request: JsonObject) -> int:
@@ -75,7 +80,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         return max(worst, each_by_itself(_pieces(asked), self._sign))
 
     def _open(self, request: JsonObject) -> _Asked | int:
-        """1. It is open.  2. This person can sign it.  3. The statement says what the fields say. An exit status if nobody has to sign it."""
+        """1. It is open.  2. This person can sign it.  3. The statement says what the fields say.
+
+        An exit status if nobody has to sign it.
+        """
         name, me = name_of(request), name_of(self.reviewer)
         outcome, message = text(request, "status", "outcome"), text(request, "status", "message")
         if self.verdict is ReviewerVerdict.APPROVE and me in signers_of(request):  # 1
@@ -91,13 +99,16 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         return _Asked(request, statement_of(request))  # 3
 
     def _sign(self, shown: Sequence[_Asked]) -> int:
-        """1. The person has read it, and agrees.  2. They sign once.  3. Each request gets its Approval.  4. They count."""
+        """1. The person has read it, and agrees.  2. They sign once.  3. Each request gets its
+        Approval.  4. They count.
+        """
         requests = [each.request for each in shown]
         if len(shown) == 1:
             describe(requests[0], self.terminal, self.now)
         else:
             describe_all(requests, self.terminal, self.now)
-        names = [name_of(each) for each in (self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests)]  # 1
+        # 1.
+        names = [name_of(each) for each in (self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests)]
         if not names:
             self.terminal.say("Nothing was signed.")
             return 1
@@ -127,7 +138,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         return int(len(taken) < len(shown))
 
     def _check_person(self, request: JsonObject) -> None:
-        """Raises CountersignError early, before anybody types anything. The webhook checks all of it again."""
+        """Raises CountersignError early, before anybody types anything.
+
+        The webhook checks all of it again.
+        """
         me, able = name_of(self.reviewer), items(request, "status", "eligibleReviewers")
         if self.verdict is ReviewerVerdict.CONFIRM:
             check_own(me, request)
@@ -145,7 +159,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             )
 
     def _agreed(self, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
-        """Those that the person wants to sign. Among several, each grave one asks for its name as it would alone."""
+        """Those that the person wants to sign.
+
+        Among several, each grave one asks for its name as it would alone.
+        """
         if len(requests) == 1:
             if needs_name(requests[0], self.now):
                 return requests if self._types_name(requests[0], "To sign") else ()
@@ -156,7 +173,8 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
                 rest.append(row.request)
                 continue
             self.terminal.say()
-            self.terminal.facts([(f"{place}.", [row.what, *map(red, row.warnings)])])  # the list may have left the screen
+            # The list may have left the screen.
+            self.terminal.facts([(f"{place}.", [row.what, *map(red, row.warnings)])])
             if self._types_name(row.request, "Enter leaves it out. To sign"):
                 named.append(row.request)
         if not rest:
@@ -190,7 +208,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         return [name for name in names if name not in failed]
 
     def _send(self, request: str, comment: str, signature: str, lines: Sequence[str]) -> None:
-        """Create the Approval under the usual name. If another Approval has this name, use a longer one."""
+        """Create the Approval under the usual name.
+
+        If another Approval has this name, use a longer one.
+        """
         approval = approval_of(request, name_of(self.reviewer), self.verdict, comment, signature, lines)
         try:
             self.cluster.write("create", approval)
@@ -200,7 +221,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             self.cluster.write("create", under_another_name(approval))
 
     def _counted(self, names: Sequence[str]) -> Sequence[JsonObject]:
-        """The change requests for which the operator has counted the signature. Waits for all of them, but at most `patience` seconds."""
+        """The change requests for which the operator has counted the signature.
+
+        Waits for all of them, but at most `patience` seconds.
+        """
         end = time.monotonic() + self.patience
         while True:
             found: JsonObject = self.cluster.read("get", CHANGE_REQUESTS, *names)
@@ -229,7 +253,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
 
 
 def _for_people(error: KubectlError) -> CountersignError:
-    """Why an Approval was not taken, without the API server's words. Where kubectl did not reach it, the error has a remedy already."""
+    """Why an Approval was not taken, without the API server's words.
+
+    Where kubectl did not reach it, the error has a remedy already.
+    """
     if 'unknown field "spec.statements"' in error.answer:
         return CountersignError(
             "This cluster has an older Countersign, which does not accept one signature for several requests. Sign each request alone."

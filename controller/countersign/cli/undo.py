@@ -1,4 +1,6 @@
-"""`kubectl countersign undo`: takes back what agents did, and brings back what people signed away."""
+"""`kubectl countersign undo`: takes back what agents did, and brings back what people signed
+away.
+"""
 
 import shlex
 from collections import Counter
@@ -105,7 +107,8 @@ def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
 
 
 def undo(cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wishes: Wishes) -> int:
-    """1. Find the changes.  2. This person may undo them.  3. They have read the steps, and agree.  4. Carry them out.
+    """1. Find the changes.  2. This person may undo them.  3. They have read the steps, and agree.
+    4. Carry them out.
 
     Exit status 1 if something could not come back. Raises CountersignError.
     """
@@ -149,7 +152,8 @@ def _chosen(store: Store, choice: Choice) -> list[Change]:
     entries = sorted((each for each in store.chosen(choice) if each.by or choice.names), key=lambda each: each.at)
     if choice.names and not (choice.by or choice.since):
         entries = list({(name, each.place.kind): each for each in entries for name in choice.names if choice.calls(name, each)}.values())
-    elif not (choice.by or choice.names):  # what `undo` itself did, and people, only if they are named
+    # What `undo` itself did, and people, only if they are named.
+    elif not (choice.by or choice.names):
         entries = [each for each in entries if each.agents]
     return store.opened(entries)
 
@@ -194,7 +198,8 @@ def _ask(terminal: Terminal, question: str, steps: Sequence[Step], wishes: Wishe
         for each in steps
         if each.action in WRITING and each.changes[-1].entry.username and is_privileged(each.place, each.wanted)
     ]
-    # The webhook cannot always tell the API server from an agent that makes up a change (docs/undo.md, Limits).
+    # The webhook cannot always tell the API server from an agent that makes up a change
+    # (docs/undo.md, Limits).
     if powerful and not wishes.privileged:
         terminal.say(
             yellow(f"These give power over the cluster or a node: {', '.join(powerful)}."), f" To read one: {program()} changes NAME"

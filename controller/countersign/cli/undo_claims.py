@@ -38,7 +38,9 @@ def keeper_of(kept: Sequence[Record], claim: Step) -> Record | None:
 def bring_claims(
     cluster: Cluster, terminal: Terminal, restorer: Restorer, kept: Sequence[Record], claims: Sequence[Step], namespaces: Mapping[str, str]
 ) -> None:
-    """Create the claims, and wait until each has its old volume. `namespaces`: their UIDs, by name. Raises CountersignError.
+    """Create the claims, and wait until each has its old volume.
+
+    `namespaces`: their UIDs, by name. Raises CountersignError.
 
     The operator frees the volumes first, since earlier claims would take longer.
     """
@@ -73,7 +75,8 @@ def bring_claims(
         found = look(cluster, {each.place for each in claims} - restorer.failed)
         return all(text(each, "status", "phase") == "Bound" for each in found.values())
 
-    # Otherwise the operator would take the volume of a claim that was just deleted for one that is back.
+    # Otherwise the operator would take the volume of a claim that was just deleted for one that is
+    # back.
     until(
         terminal, lambda: all(text(each, "status", "phase") != "Bound" for each in taken()), "Kubernetes has released the volumes", remedy
     )
@@ -82,7 +85,8 @@ def bring_claims(
     until(terminal, lambda: not taken(), "the operator has freed the volumes", remedy)
     restorer.run(each for each in claims if not each.live)
     until(terminal, are_bound, "all claims have their old volumes", remedy)
-    waited = [each for each in claims if each.live]  # it was there without a volume, and a storage driver may have been quicker
+    # It was there without a volume, and a storage driver may have been quicker.
+    waited = [each for each in claims if each.live]
     found = look(cluster, (each.place for each in waited))
     for claim in waited:
         if volume_of(found[claim.place] or {}) != volume_of(claim.wanted):
@@ -96,7 +100,10 @@ def give(cluster: Cluster, record: Record, namespaces: Mapping[str, str]) -> Non
 
 
 def put_claims_aside(cluster: Cluster, terminal: Terminal, restorer: Restorer, kept: Sequence[Record], steps: Sequence[Step]) -> None:
-    """Delete the new claims that have the names of old ones, and the workloads on them. Their volumes stay. Raises CountersignError."""
+    """Delete the new claims that have the names of old ones, and the workloads on them.
+
+    Their volumes stay. Raises CountersignError.
+    """
     claims = [each for each in steps if each.place.kind == CLAIMS and each.action is Action.REPLACE and keeper_of(kept, each)]
     known = set(map(name_of, present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))))
     claims = [each for each in claims if volume_of(each.wanted) in known]
@@ -127,7 +134,9 @@ def put_claims_aside(cluster: Cluster, terminal: Terminal, restorer: Restorer, k
 
 
 def uses(document: JsonObject, claim: str) -> bool:
-    """Whether an object would start on the claim `NAMESPACE/NAME`, or make an empty one of that name."""
+    """Whether an object would start on the claim `NAMESPACE/NAME`, or make an empty one of that
+    name.
+    """
     namespace, _, name = claim.partition("/")
     if namespace != text(document, "metadata", "namespace"):
         return False
@@ -142,7 +151,9 @@ def uses(document: JsonObject, claim: str) -> bool:
 
 
 def needed_first(kept: Sequence[Record], volumes: Mapping[str, JsonObject], steps: Sequence[Step]) -> list[Change]:
-    """The deleted claims that the steps need, and that are not among them: each from the newest record that keeps its volume."""
+    """The deleted claims that the steps need, and that are not among them: each from the newest
+    record that keeps its volume.
+    """
     found: dict[Place, Change] = {}
     own, coming = {each.place for each in steps}, [each for each in steps if each.action is Action.BRING_BACK]
     for record in (each for each in reversed(kept) if has_released(each, volumes)):

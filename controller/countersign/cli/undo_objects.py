@@ -16,17 +16,22 @@ from countersign.kube.document import Json, JsonObject, items, mapping, strings,
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.terminal import Terminal, red, yellow
 
-_TAKEN: Final = "is already allocated"  # the API server's words for the address or port of another Service
+# The API server's words for the address or port of another Service.
+_TAKEN: Final = "is already allocated"
 _AS_US: Final = f"?fieldManager={MANAGER}"
 _ATTEMPTS: Final = 5
-_PAUSED: Final = "strimzi.io/pause-reconciliation"  # until the status is back: Strimzi would give the cluster a new ID
+# Until the status is back: Strimzi would give the cluster a new ID.
+_PAUSED: Final = "strimzi.io/pause-reconciliation"
 _RUNNING: Final = ("apps", "batch")
 _MADE_ANEW: Final = ("secrets", "configmaps", "services", f"rolebindings.{RBAC}", "deployments.apps", "daemonsets.apps", "jobs.batch")
 """If a field of these is immutable, `--replace` deletes the object first."""
 
 
 def _wave(step: Step) -> int:
-    """Each object comes after what it needs. Secrets come before their owners, which would make new passwords."""
+    """Each object comes after what it needs.
+
+    Secrets come before their owners, which would make new passwords.
+    """
     place = step.place
     if step.action is Action.DELETE or place.kind == DEFINITIONS:
         return 0
@@ -40,13 +45,17 @@ def _wave(step: Step) -> int:
 
 
 class Restorer:
-    """`failed`: the objects that are not as they should be. `replace`: whether it may delete an object that it cannot change."""
+    """`failed`: the objects that are not as they should be.
+
+    `replace`: whether it may delete an object that it cannot change.
+    """
 
     def __init__(self, cluster: Cluster, terminal: Terminal, steps: Sequence[Step], *, replace: bool) -> None:
         self._cluster = cluster
         self._terminal = terminal
         self._replace = replace
-        self._uids = {uid_of(each.wanted): uid_of(each.live) for each in steps}  # the new UID for each old one
+        # The new UID for each old one.
+        self._uids = {uid_of(each.wanted): uid_of(each.live) for each in steps}
         self._written: list[tuple[Step, JsonObject]] = []
         self.failed: set[Place] = set()
 
@@ -125,7 +134,10 @@ class Restorer:
         return answer
 
     def _create_elsewhere(self, place: Place, service: JsonObject) -> JsonObject:
-        """Create a Service although other Services have its cluster IP or its node ports. It keeps what is still free."""
+        """Create a Service although other Services have its cluster IP or its node ports.
+
+        It keeps what is still free.
+        """
         address: Json = {"clusterIP": None, "clusterIPs": None}
         ports = {"ports": [{**port, "nodePort": None} for port in items(service, "spec", "ports")], "healthCheckNodePort": None}
         for what, changed in (
@@ -150,7 +162,10 @@ class Restorer:
         return self._update(step.place, written, lambda live: {**live, "status": status}, "/status")
 
     def _owners(self, step: Step) -> list[JsonObject]:
-        """Those that exist. Under an owner that is gone, the garbage collector would delete the object again."""
+        """Those that exist.
+
+        Under an owner that is gone, the garbage collector would delete the object again.
+        """
         return [
             {**each, "uid": uid} for each in items(step.wanted, "metadata", "ownerReferences") if (uid := self._owner(step.place, each))
         ]
@@ -168,7 +183,9 @@ class Restorer:
         return self._uids[old]
 
     def _hand_back(self, step: Step, written: JsonObject) -> None:
-        """Otherwise the next server-side apply, such as Helm's, would meet a conflict with our field manager."""
+        """Otherwise the next server-side apply, such as Helm's, would meet a conflict with our
+        field manager.
+        """
 
         def managed(live: Json) -> Json:
             known = [*items(live, "metadata", "managedFields")]

@@ -1,4 +1,6 @@
-"""The order of an undo: the old signatures end, then come namespaces, claims with their old volumes, and the rest."""
+"""The order of an undo: the old signatures end, then come namespaces, claims with their old
+volumes, and the rest.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -39,7 +41,10 @@ def agree(terminal: Terminal, question: str, option: str) -> None:
 
 
 def wait_for_the_end(cluster: Cluster, terminal: Terminal, record: Record) -> None:
-    """Wait until the deletion is complete: only then does the history have all of it. Raises CountersignError."""
+    """Wait until the deletion is complete: only then does the history have all of it.
+
+    Raises CountersignError.
+    """
     uid, claims = text(record.target, "uid"), [each.entry.place for each in record.copies() if each.entry.place.kind == CLAIMS]
     if record.resource == CLAIMS:
         _check_unused(cluster, [place for place, each in look(cluster, claims).items() if each and is_ending(each)])
@@ -123,7 +128,10 @@ class Run:
         return [each._replace(live={}) if each.place in ending else each for each in steps]
 
     def _namespaces(self, restorer: Restorer, steps: Sequence[Step], signed: Sequence[Record]) -> dict[str, str]:
-        """The UIDs of the namespaces that get something back, by name. Those that are missing are created."""
+        """The UIDs of the namespaces that get something back, by name.
+
+        Those that are missing are created.
+        """
         coming = [each for each in steps if each.action in (*WRITING, Action.DIFFERS)]
         names = {each.place.home for each in coming} | {name for each in signed for name in each.namespaces}
         places = [Place("", "v1", "namespaces", "", name) for name in sorted(names) if name]

@@ -1,6 +1,8 @@
-"""`kubectl countersign approve` and `reject`: show change requests, sign them, and send the signature.
+"""`kubectl countersign approve` and `reject`: show change requests, sign them, and send the
+signature.
 
-To approve, a person must answer in a terminal. No flag can skip this question. Scripts can use kubectl and ssh-keygen (docs/signing.md).
+To approve, a person must answer in a terminal. No flag can skip this question. Scripts can use
+kubectl and ssh-keygen (docs/signing.md).
 """
 
 from collections.abc import Sequence
@@ -57,7 +59,10 @@ def sign_all(
     key: Path | None = None,
     patience: float = 5.0,
 ) -> int:
-    """Show the requests, ask, and sign. Returns 0 if all of them have the verdict now. Raises CountersignError if this person can sign none.
+    """Show the requests, ask, and sign.
+
+    Returns 0 if all of them have the verdict now. Raises CountersignError if this person can sign
+    none.
 
     `patience`: how many seconds to wait until the operator has counted the signature.
     """
@@ -91,7 +96,10 @@ def _load_parser() -> None:
 
 
 def _registered(keys: Sequence[OwnKey], registered: Sequence[JsonObject], now: datetime) -> list[OwnKey]:
-    """Those of the keys that are registered, and count now. Those that can sign here come first, and of these the hardware keys."""
+    """Those of the keys that are registered, and count now.
+
+    Those that can sign here come first, and of these the hardware keys.
+    """
     valid = [key for key in registered if text(key, "notAfter") > render_time(now) or not text(key, "notAfter")]
     data = {data_of(text(key, "publicKey")) for key in valid}
     return sorted([key for key in keys if key.data in data], key=lambda key: (not key.can_sign, not key.is_hardware))

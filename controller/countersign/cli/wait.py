@@ -1,4 +1,5 @@
-"""`kubectl countersign wait`: waits until people have decided, then sends the refused command again.
+"""`kubectl countersign wait`: waits until people have decided, then sends the refused command
+again.
 
 After an interruption, the same line continues. It only needs the right to read change requests.
 """
@@ -62,7 +63,10 @@ def wait_command(arguments: Sequence[str]) -> int:
 
 
 def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool) -> int:
-    """The exit status. `progress`: whether somebody watches. Raises CountersignError, without having sent the command."""
+    """The exit status. `progress`: whether somebody watches.
+
+    Raises CountersignError, without having sent the command.
+    """
     path = child.program(command[0]) if command else ""
     requests = _decided(cluster, names, terminal, clock, progress=progress)
     for request in requests:
@@ -83,7 +87,10 @@ def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], termina
 
 
 def _decided(cluster: Cluster, names: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool) -> Sequence[JsonObject]:
-    """The change requests, once people have decided on all, or one of them has failed. Raises KubectlError."""
+    """The change requests, once people have decided on all, or one of them has failed.
+
+    Raises KubectlError.
+    """
     requests: Sequence[JsonObject] = ()
     shown = ""
     while True:

@@ -1,4 +1,7 @@
-"""`kubectl countersign withdraw`: ends a change request that its requester no longer wants. The API server checks who may (policies/records.py)."""
+"""`kubectl countersign withdraw`: ends a change request that its requester no longer wants.
+
+The API server checks who may (policies/records.py).
+"""
 
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,11 @@
-"""Lists and watches. From them, both processes know the state of the cluster, and how old this knowledge is (invariant 6).
+"""Lists and watches.
 
-Watches are short, and the server ends them in time. So we notice a dead connection at the latest then:
-API concepts, "Efficient detection of changes" and "Watch bookmarks" (https://kubernetes.io/docs/reference/using-api/api-concepts/).
+From them, both processes know the state of the cluster, and how old this knowledge is (invariant
+6).
+
+Watches are short, and the server ends them in time. So we notice a dead connection at the latest
+then: API concepts, "Efficient detection of changes" and "Watch bookmarks"
+(https://kubernetes.io/docs/reference/using-api/api-concepts/).
 """
 
 import asyncio
@@ -26,22 +30,35 @@ _WATCHES_WITHIN_BOUND: Final = 3
 _EVENTS: Final = frozenset({"ADDED", "MODIFIED", "DELETED", "BOOKMARK"})
 
 Listener = Callable[[str, JsonObject], None]
-"""Receives ADDED, MODIFIED or DELETED, and the object. After a missed deletion, the object has only name and namespace."""
+"""Receives ADDED, MODIFIED or DELETED, and the object.
+
+After a missed deletion, the object has only name and namespace.
+"""
 
 
 class Informer:
-    """Follows collections by API path. Call `follow` for each listener first, then `run` until cancelled."""
+    """Follows collections by API path.
+
+    Call `follow` for each listener first, then `run` until cancelled.
+    """
 
     def __init__(self, api: Api, clock: Clock, *, stale_after: float, brought: Collection[str] = ()) -> None:
-        """`brought`: collections whose events kopf brings through `heard`. They are also listed periodically, to find missed events."""
+        """`brought`: collections whose events kopf brings through `heard`.
+
+        They are also listed periodically, to find missed events.
+        """
         self.brought = brought
         self._api = api
         self._clock = clock
         self._stale_after = stale_after
         self._listeners: defaultdict[str, list[Listener]] = defaultdict(list)
-        self._known: defaultdict[str, dict[str, str]] = defaultdict(dict)  # versions by `namespace/name`
+        # Versions by `namespace/name`.
+        self._known: defaultdict[str, dict[str, str]] = defaultdict(dict)
         self._overtaken: defaultdict[str, set[str]] = defaultdict(set)
-        """Objects for which kopf sent an event after the last list began. The list may have an older version of them."""
+        """Objects for which kopf sent an event after the last list began.
+
+        The list may have an older version of them.
+        """
         self._by_metadata: set[str] = set()
         self._heard: dict[str, float] = {}
         self._versions: dict[str, str] = {}
@@ -67,7 +84,10 @@ class Informer:
             self._tell(path, event, document)
 
     def again(self, path: str, *, unsynced: bool = False) -> None:
-        """Send all objects to the listeners again, since one now needs other parts of them. `unsynced`: until then, `check` fails."""
+        """Send all objects to the listeners again, since one now needs other parts of them.
+
+        `unsynced`: until then, `check` fails.
+        """
         if unsynced:
             self._heard.pop(path, None)
         self._known[path] = dict.fromkeys(self._known[path], "")
@@ -90,7 +110,10 @@ class Informer:
             await asyncio.sleep(0.02)
 
     def ages(self) -> Mapping[str, float]:
-        """Seconds since the last sign of life for each kind, by its plural. Kinds that were never fully listed are missing."""
+        """Seconds since the last sign of life for each kind, by its plural.
+
+        Kinds that were never fully listed are missing.
+        """
         now = self._clock.monotonic()
         return {_plural(path): now - heard for path, heard in self._heard.items()}
 
@@ -115,7 +138,9 @@ class Informer:
             except Exception as error:  # noqa: BLE001  # one bad object must not end the process
                 is_bug = not isinstance(error, ApiError | WireError)
                 if is_bug:
-                    self._heard.pop(path, None)  # a listener missed an object, so `check` fails until the collection was listed again
+                    # A listener missed an object, so `check` fails until the collection was listed
+                    # again.
+                    self._heard.pop(path, None)
                 if is_bug or isinstance(error, GoneError):
                     self._versions.pop(path, None)
                 self.faults[path] = str(error) or repr(error)
@@ -128,7 +153,8 @@ class Informer:
     async def _list(self, path: str) -> None:
         """List a collection, and tell the listeners which objects are new, changed or deleted.
 
-        The list comes in parts. The listeners get each part before the next one is requested, so that reviews are answered in between.
+        The list comes in parts. The listeners get each part before the next one is requested, so
+        that reviews are answered in between.
         """
         known, found, overtaken, version = self._known[path], set[str](), self._overtaken[path], ""
         overtaken.clear()
@@ -158,7 +184,8 @@ class Informer:
             return
         begun = self._clock.monotonic()
         watching = self._api.watch(path, resource_version=self._versions[path], seconds=seconds, accept=self._accept(path))
-        async with aclosing(watching) as events:  # close the watch at once, not when the garbage collector runs
+        # Close the watch at once, not when the garbage collector runs.
+        async with aclosing(watching) as events:
             async for event in events:
                 kind, document = text(event, "type"), mapping(event, "object")
                 version = text(document, "metadata", "resourceVersion")
@@ -167,7 +194,8 @@ class Informer:
                 self._touch(path)
                 if kind != "BOOKMARK":
                     self._tell(path, kind, document)
-                self._versions[path] = version  # set at once, so that a broken watch resumes from here
+                # Set at once, so that a broken watch resumes from here.
+                self._versions[path] = version
                 del event, document  # as in `_list`
         if self._clock.monotonic() - begun < seconds / 2:
             raise WireError("the API server ended a watch early without an error")
@@ -179,7 +207,9 @@ class Informer:
     def _tell(self, path: str, event: str, document: JsonObject) -> None:
         for listener in self._listeners[path]:
             listener(event, document)
-        if event == "DELETED":  # remember it only after all listeners: if one of them fails, the next list tells them again
+        # Remember it only after all listeners: if one of them fails, the next list tells them
+        # again.
+        if event == "DELETED":
             self._known[path].pop(_key(document), None)
         else:
             self._known[path][_key(document)] = text(document, "metadata", "resourceVersion")
@@ -203,8 +233,9 @@ class WatchedState:
     """The `State` port: what the store remembers, while its watches are fresh."""
 
     def __init__(self, watches: Informer, store: Store, *, whole: bool = False) -> None:
-        """`whole`: there is no snapshot while the store lacks a label of namespaces that an environment selects by. The webhook does not need this,
-        since it looks live before it allows a request.
+        """`whole`: there is no snapshot while the store lacks a label of namespaces that an
+        environment selects by. The webhook does not need this, since it looks live before it allows
+        a request.
         """
         self._watches = watches
         self._store = store

@@ -1,8 +1,9 @@
 """Watches our settings with kopf, for the operator.
 
-We only use kopf's `on.event`, since other handlers write annotations and finalizers on the objects. kopf does not report objects that
-were deleted while a watch was down, so the `Informer` also lists these kinds. kopf reads a whole collection at once, and keeps complete
-objects in memory. So it only watches our settings: other objects, and change requests, could fill the memory.
+We only use kopf's `on.event`, since other handlers write annotations and finalizers on the objects.
+kopf does not report objects that were deleted while a watch was down, so the `Informer` also lists
+these kinds. kopf reads a whole collection at once, and keeps complete objects in memory. So it only
+watches our settings: other objects, and change requests, could fill the memory.
 """
 
 import asyncio
@@ -49,7 +50,11 @@ class KopfEvents:
         self._identity = identity
 
     async def run(self) -> None:
-        """Run kopf in its own thread. It would handle the signals in the main thread, and it cancels every task of its loop when it ends."""
+        """Run kopf in its own thread.
+
+        It would handle the signals in the main thread, and it cancels every task of its loop when
+        it ends.
+        """
         while not set(self._hearers.brought) <= set(self._hearers.listed):  # noqa: ASYNC110  # kopf only finds the kinds that exist when it starts
             await asyncio.sleep(_SOON)
         stop = threading.Event()
@@ -60,7 +65,8 @@ class KopfEvents:
                 settings=settings(),
                 standalone=True,
                 clusterwide=True,
-                identity=cast("Any", self._identity),  # otherwise kopf needs the name of the system's user, which a pod may not have
+                # Otherwise kopf needs the name of the system's user, which a pod may not have.
+                identity=cast("Any", self._identity),
                 stop_flag=stop,
             )
         finally:
@@ -71,13 +77,15 @@ class KopfEvents:
 
         @kopf.on.login(registry=registry)
         def login(**_: Any) -> kopf.ConnectionInfo:
-            token = self._token_file.read_text().strip()  # read it for each login, since the kubelet renews it
+            # Read it for each login, since the kubelet renews it.
+            token = self._token_file.read_text().strip()
             return _Login(
                 server=self._api_server,
                 ca_path=str(self._ca_file),
                 scheme="Bearer",
                 token=token,
-                trust_env=False,  # never use a proxy for the API server, even if notifications need one
+                # Never use a proxy for the API server, even if notifications need one.
+                trust_env=False,
             )
 
         async def hand_on(*, event: Any, param: Any = None, **_: Any) -> None:
@@ -94,13 +102,17 @@ def settings() -> kopf.OperatorSettings:
     # It warns that a thread receives no signals. That is intended.
     logging.getLogger("kopf._core.reactor.running").setLevel(logging.ERROR)
     made = kopf.OperatorSettings()
-    made.persistence.finalizer = f"{GROUP}/unused"  # kopf removes this finalizer from all objects that it watches; the default one belongs to all operators that use kopf
-    made.networking.error_backoffs = [1.0] * 600  # seconds; by default it waits for minutes after an outage of the API server
+    # kopf removes this finalizer from all objects that it watches; the default one belongs to all
+    # operators that use kopf.
+    made.persistence.finalizer = f"{GROUP}/unused"
+    # seconds; by default it waits for minutes after an outage of the API server.
+    made.networking.error_backoffs = [1.0] * 600
     made.posting.enabled = False
     made.queueing.exit_timeout = 0.2
     made.queueing.idle_timeout = 0.5
     made.scanning.disabled = True  # otherwise it watches all CRDs and namespaces
     made.watching.connect_timeout = 10
-    made.watching.reconnect_backoff = 5  # seconds before it lists again after 410 Gone; by default it lists ten times a second
+    # Seconds before it lists again after 410 Gone; by default it lists ten times a second.
+    made.watching.reconnect_backoff = 5
     made.watching.server_timeout = 300
     return made

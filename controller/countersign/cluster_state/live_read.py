@@ -1,6 +1,8 @@
-"""The live look: consistent reads from the API server, started after the review arrived (docs/rules.md, The live look).
+"""The live look: consistent reads from the API server, started after the review arrived
+(docs/rules.md, The live look).
 
-It lists only the metadata of reviewers, identities and environments, and takes unchanged objects (uid, resourceVersion) from memory.
+It lists only the metadata of reviewers, identities and environments, and takes unchanged objects
+(uid, resourceVersion) from memory.
 """
 
 import asyncio
@@ -29,7 +31,8 @@ from countersign.resources.types import Approval, ChangeRequest, Losses, Namespa
 from countersign.signatures.statement import act_of
 
 _METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-_MOST_LISTED: Final = 2 * MOST_APPROVALS  # the webhook accepts only half as many approvals for a request
+# The webhook accepts only half as many approvals for a request.
+_MOST_LISTED: Final = 2 * MOST_APPROVALS
 _OURS: Final = f"/apis/{GROUP}/{VERSION}"
 _AT_ONCE: Final = 50  # volumes that are read at the same time
 _APART: Final = timedelta(minutes=5)
@@ -49,17 +52,22 @@ _ENVIRONMENTS: Final = _Kind("protectedenvironments", wire.parse_environment)
 
 
 class ApiLiveLook:
-    """The `LiveLook` port over the API; `memory` is the watch-fed view that unchanged objects are taken from."""
+    """The `LiveLook` port over the API; `memory` is the watch-fed view that unchanged objects are
+    taken from.
+    """
 
     def __init__(self, api: Api, memory: Callable[[], Snapshot], *, clock_ahead: Callable[[], timedelta] = timedelta) -> None:
-        """`clock_ahead`: how far our clock is ahead of the API server's (negative: behind), by its last answer."""
+        """`clock_ahead`: how far our clock is ahead of the API server's (negative: behind), by its
+        last answer.
+        """
         self._api = api
         self._memory = memory
         self._clock_ahead = clock_ahead
 
     async def look(self, question: Question, *, timeout: float) -> Look:
         """Raises UnableError if any read fails."""
-        # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised there in a group (cpython issue 103590).
+        # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised
+        # there in a group (cpython issue 103590).
         try:
             return await self._look(question, timeout)
         except TimeoutError as error:
@@ -103,7 +111,9 @@ class ApiLiveLook:
         return Look(snapshot, live, {target: task.result() for target, task in losses.items()}, disks.result() if disks else ())
 
     def _check_clock(self) -> None:
-        """Compare the two clocks: expiry depends on ours, and the times of signatures on the API server's. Raises UnableError if they differ too much."""
+        """Compare the two clocks: expiry depends on ours, and the times of signatures on the API
+        server's. Raises UnableError if they differ too much.
+        """
         ahead = self._clock_ahead()
         if abs(ahead) > _APART:
             which = "ahead of" if ahead > timedelta() else "behind"
@@ -148,7 +158,10 @@ class ApiLiveLook:
         return replace(lost, load_balancers=1) if text(service, "spec", "type") == "LoadBalancer" else lost
 
     async def _with_makers(self, target: Target, lost: Losses, timeout: float) -> Losses:
-        """The losses, and the people who created the objects. If a ClusterRole lacks rights, as before an upgrade, they count as unknown: then people can still sign.
+        """The losses, and the people who created the objects.
+
+        If a ClusterRole lacks rights, as before an upgrade, they count as unknown: then people can
+        still sign.
 
         Raises the errors of `_seen`.
         """
@@ -160,7 +173,8 @@ class ApiLiveLook:
             return replace(lost, makers=frozenset({""}), data_makers=frozenset({""}))
 
     async def _seen(self, target: Target, lost: Losses, timeout: float) -> Losses:
-        """The losses, and the people who created the claims that would be deleted, and in a namespace also all other guarded objects.
+        """The losses, and the people who created the claims that would be deleted, and in a
+        namespace also all other guarded objects.
 
         Raises ApiError, WireError, UnableError.
         """
@@ -193,7 +207,10 @@ class ApiLiveLook:
         return Ancestry(self._api, partial(self.target, timeout=timeout))
 
     async def target(self, target: Target, *, timeout: float) -> JsonObject | None:
-        """Raises UnableError. If Countersign has no right to read the kind, the error names the missing role."""
+        """Raises UnableError.
+
+        If Countersign has no right to read the kind, the error names the missing role.
+        """
         if target.is_access or not (_is_name(target.name) and _is_name(target.namespace or "any")):
             return None
         try:
@@ -223,7 +240,10 @@ class ApiLiveLook:
         return ()
 
     async def _kept(self, timeout: float) -> frozenset[tuple[str, str]]:
-        """The volumes that the operator keeps, each with the UID of its claim. This takes fewer requests than reading each volume. Raises ApiError, WireError."""
+        """The volumes that the operator keeps, each with the UID of its claim.
+
+        This takes fewer requests than reading each volume. Raises ApiError, WireError.
+        """
         found, query = set[tuple[str, str]](), {"labelSelector": LABEL_KEPT, "limit": "500"}
         while True:
             page = await self._api.get("/api/v1/persistentvolumes", query=query, timeout=timeout)
@@ -237,7 +257,10 @@ class ApiLiveLook:
             query["continue"] = following
 
     async def _held(self, target: Target, timeout: float) -> list[JsonObject]:
-        """The claims with a volume that would be deleted with a target. Raises ApiError, WireError, UnableError."""
+        """The claims with a volume that would be deleted with a target.
+
+        Raises ApiError, WireError, UnableError.
+        """
         if target.kind == CLAIMS:
             claims = [what_owns(await self.target(target, timeout=timeout) or {})]
         else:
@@ -272,7 +295,10 @@ class ApiLiveLook:
         return await self._or_none(f"{_OURS}/changerequests/{name}", wire.parse_change_request, timeout)
 
     async def _deletions_before(self, target: Target, timeout: float) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
-        """The requests to delete earlier objects of the target's name, with their approvals. Raises ApiError, WireError, UnableError."""
+        """The requests to delete earlier objects of the target's name, with their approvals.
+
+        Raises ApiError, WireError, UnableError.
+        """
         found, query = list[ChangeRequest](), {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"}
         while True:
             requests, following = part_of_list(await self._api.get(f"{_OURS}/changerequests", query=query, timeout=timeout))
@@ -284,7 +310,10 @@ class ApiLiveLook:
         return list(zip(found, signed, strict=True))
 
     async def _approvals(self, name: str, timeout: float) -> tuple[Approval, ...]:
-        """All approvals of a request, in one page. Raises ApiError, and UnableError if there are more: reading them would cost too much."""
+        """All approvals of a request, in one page.
+
+        Raises ApiError, and UnableError if there are more: reading them would cost too much.
+        """
         query = {"fieldSelector": f"spec.changeRequest={name}", "limit": str(_MOST_LISTED)}
         page = await self._api.get(f"{_OURS}/approvals", query=query, timeout=timeout)
         if text(page, "metadata", "continue"):
@@ -335,7 +364,10 @@ def target_path(target: Target) -> str:
 
 
 def _is_name(name: str) -> bool:
-    """Whether an object can have this name (apimachinery's IsValidPathSegmentName). A forged review may contain any text."""
+    """Whether an object can have this name (apimachinery's IsValidPathSegmentName).
+
+    A forged review may contain any text.
+    """
     return name not in (".", "..") and "/" not in name and "%" not in name
 
 

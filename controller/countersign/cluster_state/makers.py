@@ -1,7 +1,8 @@
-"""Finds the people who created the objects that a deletion deletes: by the mark on an object, or by the mark on its owner.
+"""Finds the people who created the objects that a deletion deletes: by the mark on an object, or by
+the mark on its owner.
 
-The controller of a StatefulSet creates its claims, so the creator of the set counts. A claim on an older volume has no known creator, since the
-volume may have older data.
+The controller of a StatefulSet creates its claims, so the creator of the set counts. A claim on an
+older volume has no known creator, since the volume may have older data.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -17,14 +18,18 @@ from countersign.resources.guarded_kinds import CLAIMS, NOTED
 from countersign.resources.kept import parse_volume
 from countersign.resources.types import GroupResource
 
-_MOST: Final = 50  # the most objects to read, one after the other; with more, the creator counts as unknown
+# The most objects to read, one after the other; with more, the creator counts as unknown.
+_MOST: Final = 50
 _SERVED: Final[Mapping[str, str]] = {"": "/api/v1", **{group: f"/apis/{group}/v1" for group in ("apps", "batch", "networking.k8s.io")}}
 
 Read: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
 
 
 class Makers:
-    """`volume` reads a PersistentVolume by name. It raises UnableError. `sets` are the namespace's StatefulSets (`as_set`)."""
+    """`volume` reads a PersistentVolume by name.
+
+    It raises UnableError. `sets` are the namespace's StatefulSets (`as_set`).
+    """
 
     def __init__(self, ancestry: Ancestry, volume: Read, sets: Sequence[JsonObject]) -> None:
         self._ancestry = ancestry
@@ -32,7 +37,10 @@ class Makers:
         self._sets = sets
 
     async def of(self, objects: Sequence[JsonObject], claims: Sequence[JsonObject]) -> Mapping[str, str]:
-        """The usernames, each with the name of one object; "" is somebody who is not known. Raises UnableError."""
+        """The usernames, each with the name of one object; "" is somebody who is not known.
+
+        Raises UnableError.
+        """
         owners = {text(owner, "uid") for each in objects if not _marked(each) for owner in items(each, "metadata", "ownerReferences")}
         if len(claims) + len(owners) > _MOST:
             return {"": ""}
@@ -76,7 +84,9 @@ def as_set(document: JsonObject) -> JsonObject:
 
 
 async def roots(api: Api, *, timeout: float) -> Mapping[GroupResource, str]:
-    """Where the API server serves each kind that has a maker, except claims; others' kinds may be missing. Raises ApiError."""
+    """Where the API server serves each kind that has a maker, except claims; others' kinds may be
+    missing. Raises ApiError.
+    """
     kinds = NOTED - {CLAIMS}
     found = {kind: _SERVED[kind.group] for kind in kinds if kind.group in _SERVED}
     others = {kind.group for kind in kinds} - {*_SERVED}
@@ -92,6 +102,9 @@ def _marked(document: JsonObject) -> str:
 
 
 def _is_younger(document: JsonObject, other: JsonObject) -> bool:
-    """Whether a document is at most as old as the other one. Equal times count, since the API server writes whole seconds."""
+    """Whether a document is at most as old as the other one.
+
+    Equal times count, since the API server writes whole seconds.
+    """
     ages = [text(each, "metadata", "creationTimestamp") for each in (document, other)]
     return all(ages) and datetime.fromisoformat(ages[0]) >= datetime.fromisoformat(ages[1])

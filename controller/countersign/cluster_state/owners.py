@@ -1,4 +1,6 @@
-"""Finds the owners of claims and namespaces, and the owners of these owners. When an owner is deleted, the garbage collector deletes the data.
+"""Finds the owners of claims and namespaces, and the owners of these owners.
+
+When an owner is deleted, the garbage collector deletes the data.
 
 https://kubernetes.io/docs/concepts/architecture/garbage-collection/
 """
@@ -15,9 +17,13 @@ from countersign.resources.data_owners import DATA_OWNERS
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON
 from countersign.resources.types import GroupResource, Losses, Target
 
-_MOST: Final = 20  # the most owners above one object, so that nobody can keep us busy with a longer chain
+# The most owners above one object, so that nobody can keep us busy with a longer chain.
+_MOST: Final = 20
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
-"""Valid API versions, which may become part of a path. Anybody may write ownerReferences, and an encoded slash would read a whole collection."""
+"""Valid API versions, which may become part of a path.
+
+Anybody may write ownerReferences, and an encoded slash would read a whole collection.
+"""
 
 _SCRATCH: Final = frozenset({"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"})
 """Claims of these kinds are temporary."""
@@ -27,7 +33,11 @@ _KEPT: Final = (*sorted({owner.label for owner in DATA_OWNERS.values()} - {""}),
 
 @dataclass(frozen=True, slots=True)
 class Above:
-    """The owners of an object, and their owners. `tops` are those that nothing owns, with their kinds. `unclear` describes owners that could not be read."""
+    """The owners of an object, and their owners.
+
+    `tops` are those that nothing owns, with their kinds. `unclear` describes owners that could not
+    be read.
+    """
 
     owners: tuple[Target, ...] = ()
     tops: tuple[tuple[GroupResource, JsonObject], ...] = ()
@@ -36,7 +46,10 @@ class Above:
 
 @dataclass(frozen=True, slots=True)
 class _Owner:
-    """`target`: None if the owner no longer exists. `document`: the owner's metadata, with its own owners."""
+    """`target`: None if the owner no longer exists.
+
+    `document`: the owner's metadata, with its own owners.
+    """
 
     target: Target | None = None
     document: JsonObject = field(default_factory=dict)
@@ -44,7 +57,10 @@ class _Owner:
 
 
 class Ancestry:
-    """Follows ownerReferences upwards. It reads each object once: create a new instance for a new look."""
+    """Follows ownerReferences upwards.
+
+    It reads each object once: create a new instance for a new look.
+    """
 
     def __init__(self, api: Api, read: Callable[[Target], Awaitable[JsonObject | None]]) -> None:
         """`read`: returns the live object, or None if it no longer exists. Raises UnableError."""
@@ -90,7 +106,10 @@ class Ancestry:
         return _Owner(target, what_owns(live)) if live is not None and text(live, "metadata", "uid") == target.uid else _Owner()
 
     async def _target(self, reference: JsonObject, namespace: str) -> Target:
-        """The target of a reference. It needs the plural name of the kind, which the API server knows. Raises ApiError."""
+        """The target of a reference.
+
+        It needs the plural name of the kind, which the API server knows. Raises ApiError.
+        """
         served_in, kind = text(reference, "apiVersion"), text(reference, "kind")
         if not _API_VERSION.fullmatch(served_in):
             raise ApiError(0, "not an API version")
@@ -114,7 +133,10 @@ def _is_temporary(owner: JsonObject) -> bool:
 
 
 def what_owns(document: JsonObject) -> JsonObject:
-    """The parts of an object that `claims_under` and `Makers` need. The other parts may be very large."""
+    """The parts of an object that `claims_under` and `Makers` need.
+
+    The other parts may be very large.
+    """
     metadata = mapping(document, "metadata")
     kept = {key: metadata[key] for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp") if key in metadata}
     texts = {member: strings(metadata, member) for member in ("labels", "annotations")}
@@ -126,9 +148,12 @@ def what_owns(document: JsonObject) -> JsonObject:
 
 
 async def claims_under(target: Target, namespaces: Iterable[JsonObject], claims: Iterable[JsonObject], ancestry: Ancestry) -> Losses:
-    """The claims that would be deleted with an object, or with a namespace that the object owns. An owner that cannot be read counts as this object.
+    """The claims that would be deleted with an object, or with a namespace that the object owns.
 
-    `volumes` is None instead of 0 if a namespace would be deleted, or if the object's controller may delete claims that we cannot find.
+    An owner that cannot be read counts as this object.
+
+    `volumes` is None instead of 0 if a namespace would be deleted, or if the object's controller
+    may delete claims that we cannot find.
     """
     known, owners = DATA_OWNERS.get(target.kind), set[str]()
 

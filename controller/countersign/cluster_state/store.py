@@ -1,4 +1,7 @@
-"""Keeps the view of the cluster that comes from watches. Objects are parsed once, and indexed for decisions."""
+"""Keeps the view of the cluster that comes from watches.
+
+Objects are parsed once, and indexed for decisions.
+"""
 
 import logging
 from collections.abc import Callable, Mapping
@@ -28,7 +31,8 @@ _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
     "approvals": wire.parse_approval,
     "namespaces": wire.parse_namespace,
 }
-# An unreadable object of these kinds could change a decision. So Countersign refuses guarded requests until it can read all of them.
+# An unreadable object of these kinds could change a decision. So Countersign refuses guarded
+# requests until it can read all of them.
 _VITAL: Final = ("agentidentities", "reviewers", "protectedenvironments")
 _CLUSTER_NAMESPACE: Final = "kube-system"
 _ANNOTATIONS: Final = (ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS)
@@ -36,7 +40,10 @@ _LONGEST: Final = 4096  # of an annotation: longer than any that we write
 
 
 class ClusterStore:
-    """Objects by plural and name. Not thread-safe: one event loop. Without a name, the cluster is called after its UID."""
+    """Objects by plural and name.
+
+    Not thread-safe: one event loop. Without a name, the cluster is called after its UID.
+    """
 
     def __init__(self, cluster_name: str, page: Page | None = None) -> None:
         self._cluster_name = cluster_name
@@ -46,7 +53,8 @@ class ClusterStore:
         self._rounds: dict[str, tuple[ChangeRequest, ...]] = {}
         self._approvals: dict[str, tuple[Approval, ...]] = {}
         self._queues = Queues()
-        self._selecting = {LABEL_PROTECTED, LABEL_ACCOUNTS}  # the labels of namespaces that are kept
+        # The labels of namespaces that are kept.
+        self._selecting = {LABEL_PROTECTED, LABEL_ACCOUNTS}
         self._snapshot: Snapshot | None = None
 
     @staticmethod
@@ -54,7 +62,9 @@ class ClusterStore:
         return tuple(_PARSERS)
 
     def apply(self, plural: str, event: str, document: JsonObject) -> bool:
-        """Take one event: ADDED, MODIFIED or DELETED. True if an environment now selects by a label that the store has not kept so far."""
+        """Take one event: ADDED, MODIFIED or DELETED. True if an environment now selects by a label
+        that the store has not kept so far.
+        """
         known = len(self._selecting)
         name = text(document, "metadata", "name")
         self._remove(plural, name)
@@ -65,7 +75,10 @@ class ClusterStore:
         return len(self._selecting) > known
 
     def snapshot(self) -> Snapshot:
-        """The current view; read it before the next await. Raises UnableError if it cannot be trusted."""
+        """The current view; read it before the next await.
+
+        Raises UnableError if it cannot be trusted.
+        """
         for plural in _VITAL:
             if self._unreadable[plural]:
                 raise UnableError(f"{plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}.")
@@ -128,8 +141,8 @@ class ClusterStore:
 
 
 def _lean(request: ChangeRequest) -> ChangeRequest:
-    """The request in a form that needs less memory, since there may be tens of thousands. Equal values are stored once, and a statement that follows from the other fields is
-    left out.
+    """The request in a form that needs less memory, since there may be tens of thousands. Equal
+    values are stored once, and a statement that follows from the other fields is left out.
     """
     target = request.target
     group, version, resource, namespace = map(_one, (target.group, target.version, target.resource, target.namespace))

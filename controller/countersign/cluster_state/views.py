@@ -1,4 +1,6 @@
-"""The two views of the cluster that decisions use: the one in memory, and a live look at the API server."""
+"""The two views of the cluster that decisions use: the one in memory, and a live look at the API
+server.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
@@ -36,8 +38,10 @@ class State(Protocol):
 class Question:
     """What a live look must read besides Reviewers, AgentIdentities and ProtectedEnvironments.
 
-    `requests`: these change requests with their approvals. `all_requests`: all change requests, which show whether registration is closed.
-    `losses`: the targets whose losses to count. `makers`: whether to find out who created the lost objects. `disks`: the target whose disks to check.
+    `requests`: these change requests with their approvals. `all_requests`: all change requests,
+    which show whether registration is closed.
+    `losses`: the targets whose losses to count. `makers`: whether to find out who created the lost
+    objects. `disks`: the target whose disks to check.
     `replaced`: read the requests to delete earlier objects of the same names, with their approvals.
     """
 
@@ -76,7 +80,9 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """A consistent view that was read after the review arrived. `namespace`: None if it no longer exists.
+    """A consistent view that was read after the review arrived.
+
+    `namespace`: None if it no longer exists.
 
     `disks`: volumes that would be deleted with the target, since they are not on Retain.
     """
@@ -89,10 +95,16 @@ class Look:
 
 class LiveLook(Protocol):
     async def look(self, question: Question, *, timeout: float) -> Look:
-        """Read everything from the API server, without a resourceVersion. Raises UnableError if any read fails."""
+        """Read everything from the API server, without a resourceVersion.
+
+        Raises UnableError if any read fails.
+        """
 
     async def losses(self, target: Target, *, timeout: float) -> Losses:
-        """Count the losses for people. The numbers may be as old as memory, so they never allow a request. Raises UnableError."""
+        """Count the losses for people.
+
+        The numbers may be as old as memory, so they never allow a request. Raises UnableError.
+        """
 
     async def target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object; None if it no longer exists. Raises UnableError."""

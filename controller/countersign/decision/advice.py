@@ -1,4 +1,7 @@
-"""What a refusal adds for the job at hand. The webhook sees one object and no command, so it goes by the marks that tools leave."""
+"""What a refusal adds for the job at hand.
+
+The webhook sees one object and no command, so it goes by the marks that tools leave.
+"""
 
 import re
 from dataclasses import dataclass
@@ -25,7 +28,9 @@ _FILE: Final = "Cut in half? kubectl apply -f FILE repairs it. After --prune, as
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """`further`: the same command has just been refused for another object. `helm`: warnings, since Helm shows nothing else.
+    """`further`: the same command has just been refused for another object.
+
+    `helm`: warnings, since Helm shows nothing else.
 
     `by_touch`: people with a confirming key could let this change of theirs through alone.
     """

@@ -1,4 +1,6 @@
-"""The answer to one review: for the API server, the requester, the audit log and the decision log."""
+"""The answer to one review: for the API server, the requester, the audit log and the decision
+log.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -20,13 +22,17 @@ class Reason(StrEnum):
     GLASS_BROKEN = "GlassBroken"  # allow: a human has broken the glass
     PENDING = "Pending"  # refuse: waiting for signatures
     REJECTED = "Rejected"  # refuse: a reviewer said no
-    AFTER_REFUSAL = "AfterRefusal"  # refuse: another request of this agent waits there, or has just been rejected or withdrawn
+    # refuse: another request of this agent waits there, or has just been rejected or withdrawn.
+    AFTER_REFUSAL = "AfterRefusal"
     NOT_KEPT = "NotKept"  # refuse: approved, but the operator has not kept its volumes yet
     LIMITED = "Limited"  # refuse: too many open change requests; this one was not opened
-    DRY_RUN = "DryRun"  # refuse, or allow for settings: a dry run that would need signatures; no change request was written
+    # refuse, or allow for settings: a dry run that would need signatures; no change request was
+    # written.
+    DRY_RUN = "DryRun"
     FORBIDDEN = "Forbidden"  # refuse: no signature can allow this
     LOCKED = "Locked"  # refuse: locked down after tampering, until a human lifts it
-    INVALID = "Invalid"  # refuse: an object of ours that is not well formed, or a signature that does not count
+    # refuse: an object of ours that is not well formed, or a signature that does not count.
+    INVALID = "Invalid"
     NO_TARGET = "NoTarget"  # refuse: the target does not exist, so nobody can approve it
     UNKNOWN = "UnknownRequest"  # refuse: a request we do not understand
     UNABLE = "Unable"  # refuse: we could not decide
@@ -34,7 +40,11 @@ class Reason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """`code`: the HTTP status of a refusal. `causes`: for details.causes. `audit`: audit annotations. `chain`: further fields of the decision record."""
+    """`code`: the HTTP status of a refusal.
+
+    `causes`: for details.causes. `audit`: audit annotations. `chain`: further fields of the
+    decision record.
+    """
 
     allowed: bool
     reason: Reason

@@ -30,7 +30,11 @@ class Misunderstood:
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """`labels`: those of the old object. `held_in`: the namespace whose environments hold the deletion. For a volume, this is the namespace of its claim."""
+    """`labels`: those of the old object.
+
+    `held_in`: the namespace whose environments hold the deletion. For a volume, this is the
+    namespace of its claim.
+    """
 
     target: Target
     change: Change
@@ -38,7 +42,10 @@ class Deletion:
     annotations: Mapping[str, str]
     held_in: str
     stop: Change | None = None
-    """Set if the request only scales to zero. The same environments hold it, but people sign for less (decision/replicas.py)."""
+    """Set if the request only scales to zero.
+
+    The same environments hold it, but people sign for less (decision/replicas.py).
+    """
 
     @property
     def kind(self) -> GroupResource:
@@ -57,7 +64,10 @@ class Relabelling:
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A write to an identity, a reviewer or an environment. `generated`: the API server made up its name (generateName)."""
+    """A write to an identity, a reviewer or an environment.
+
+    `generated`: the API server made up its name (generateName).
+    """
 
     target: Target
     change: Change
@@ -71,9 +81,11 @@ class Setting:
 
 @dataclass(frozen=True, slots=True)
 class Shrinking:
-    """A change after which a StatefulSet may lose claims: fewer replicas, an autoscaler, or a `new` set that adopts existing claims.
+    """A change after which a StatefulSet may lose claims: fewer replicas, an autoscaler, or a `new`
+    set that adopts existing claims.
 
-    `owned`: set if the update also gives an autoscaler a new owner. The update then needs the same signatures as deleting the autoscaler.
+    `owned`: set if the update also gives an autoscaler a new owner. The update then needs the same
+    signatures as deleting the autoscaler.
     `stops`: whether no replica is left.
     """
 
@@ -86,7 +98,10 @@ class Shrinking:
 
 @dataclass(frozen=True, slots=True)
 class Stopping:
-    """A request for the subresource `scale` that removes the last replica. It does not contain the object, which `deletion_of` needs."""
+    """A request for the subresource `scale` that removes the last replica.
+
+    It does not contain the object, which `deletion_of` needs.
+    """
 
     target: Target
 
@@ -100,7 +115,10 @@ class Entering:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """The use of a ServiceAccount that people can sign for (rules/acts.py). The target's resource ends in `/exec`, `/token` or `/run`."""
+    """The use of a ServiceAccount that people can sign for (rules/acts.py).
+
+    The target's resource ends in `/exec`, `/token` or `/run`.
+    """
 
     target: Target
     change: Change
@@ -116,10 +134,13 @@ GuardedChange: TypeAlias = Deletion | Relabelling | Setting | Access
 
 
 def classify(request: Request) -> Classified:
-    """The class of a request; `Misunderstood` if no case fits. All kinds of objects have the same class for deletions: decision/coverage.py counts the losses.
+    """The class of a request; `Misunderstood` if no case fits.
 
-    The API server sends us only those other updates that stop an object, or after which a controller deletes it (policies/webhooks.py). Such an update
-    needs the same signatures as the deletion.
+    All kinds of objects have the same class for deletions: decision/coverage.py counts the losses.
+
+    The API server sends us only those other updates that stop an object, or after which a
+    controller deletes it (policies/webhooks.py). Such an update needs the same signatures as the
+    deletion.
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
         return Entering(_target(request))

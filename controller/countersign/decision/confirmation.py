@@ -1,7 +1,8 @@
-"""A confirmation lets a person's own request through: they touch a key, which no agent with their login can do (docs/rules.md, Confirmations).
+"""A confirmation lets a person's own request through: they touch a key, which no agent with their
+login can do (docs/rules.md, Confirmations).
 
-It is no approval. It counts only for the person who asked, only where each environment that holds them accepts it, and never for an agent, a
-machine or a change of Countersign's own settings.
+It is no approval. It counts only for the person who asked, only where each environment that holds
+them accepts it, and never for an agent, a machine or a change of Countersign's own settings.
 """
 
 from collections.abc import Iterable
@@ -20,7 +21,10 @@ from countersign.signatures.statement import timestamp
 def confirmer(
     request: ChangeRequest, environments: Iterable[ProtectedEnvironment], snapshot: Snapshot, now: datetime, who: Actor | None = None
 ) -> Reviewer | None:
-    """The person who may confirm the request: the one who asked, if one of their keys counts now. `who` asks now, None if that is unknown."""
+    """The person who may confirm the request: the one who asked, if one of their keys counts now.
+
+    `who` asks now, None if that is unknown.
+    """
     asker = who or snapshot.directory.named(request.requester.username)
     if request.requester.agents or asker.username != request.requester.username:
         return None
@@ -39,7 +43,9 @@ def may_confirm(
 
 
 def _counts(key: ReviewerKey, environments: Iterable[ProtectedEnvironment], snapshot: Snapshot, now: datetime) -> bool:
-    """Whether the key has not expired, belongs to this cluster's page if it is a passkey, and is one that these environments accept."""
+    """Whether the key has not expired, belongs to this cluster's page if it is a passkey, and is
+    one that these environments accept.
+    """
     public = readable(key.public_key)
     if public is None or (key.not_after is not None and now >= key.not_after) or site_fault(public, snapshot.page):
         return False
@@ -47,7 +53,9 @@ def _counts(key: ReviewerKey, environments: Iterable[ProtectedEnvironment], snap
 
 
 def accepts(environments: Iterable[ProtectedEnvironment], *, hardware: bool) -> bool:
-    """Whether people may confirm with such a key there: a passkey may be a copy, so `hardwareKeysOnly` leaves it out."""
+    """Whether people may confirm with such a key there: a passkey may be a copy, so
+    `hardwareKeysOnly` leaves it out.
+    """
     return hardware or not any(each.approvals.hardware_keys_only for each in environments)
 
 

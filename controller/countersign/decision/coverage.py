@@ -19,7 +19,10 @@ Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """`environments` hold the change back. `excepted` would do so too, but name the requester in `except`."""
+    """`environments` hold the change back.
+
+    `excepted` would do so too, but name the requester in `except`.
+    """
 
     environments: Environments
     excepted: Environments
@@ -28,7 +31,9 @@ class Hold:
 def matching(
     deletion: Deletion, snapshot: Snapshot, who: Actor, profile: Profile = Profile.STANDARD, losses: Losses | None = None
 ) -> Environments:
-    """The environments that a deletion by this requester would touch. Raises UnableError if a namespace's labels are unknown.
+    """The environments that a deletion by this requester would touch.
+
+    Raises UnableError if a namespace's labels are unknown.
 
     `losses`: of the target, None if they were not counted.
     """
@@ -67,7 +72,8 @@ def losing(relabelling: Relabelling, snapshot: Snapshot) -> Environments:
 
 
 def guarding(namespace: str, snapshot: Snapshot) -> Environments:
-    """The environments whose people sign for the use of an account: those of its namespace, else `default`, else all that enforce.
+    """The environments whose people sign for the use of an account: those of its namespace, else
+    `default`, else all that enforce.
 
     Also those that list a cloud account there.
     """
@@ -78,7 +84,9 @@ def guarding(namespace: str, snapshot: Snapshot) -> Environments:
 
 
 def listing(namespace: str, snapshot: Snapshot, name: str = "") -> Environments:
-    """The environments that demand signatures for this cloud account, or for any of the namespace."""
+    """The environments that demand signatures for this cloud account, or for any of the
+    namespace.
+    """
     with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
     return tuple(e for e in with_any if any(each.namespace == namespace and name in ("", each.name) for each in e.signed_accounts))
 
@@ -106,7 +114,10 @@ def protects_from(scope: ProtectFrom, who: Actor) -> bool:
 
 
 def protects_running(environment: ProtectedEnvironment, who: Actor, profile: Profile) -> bool:
-    """Whether this requester needs signatures to delete workloads, and what makes them reachable. Machines replace these all day."""
+    """Whether this requester needs signatures to delete workloads, and what makes them reachable.
+
+    Machines replace these all day.
+    """
     match who:
         case Agent():
             return environment.protect is Protect.EVERYTHING or profile is Profile.HARDENED
@@ -117,7 +128,10 @@ def protects_running(environment: ProtectedEnvironment, who: Actor, profile: Pro
 
 
 def signing_for(reviewer: Reviewer, snapshot: Snapshot, *, confirming: bool = False) -> Environments:
-    """The environments for which this Reviewer could sign; always with `default`. `confirming`: also those where people confirm, whatever their team."""
+    """The environments for which this Reviewer could sign; always with `default`.
+
+    `confirming`: also those where people confirm, whatever their team.
+    """
     return tuple(
         e
         for e in snapshot.environments.values()

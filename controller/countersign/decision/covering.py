@@ -7,7 +7,10 @@ from countersign.resources.types import ProtectedEnvironment
 
 
 class Covering:
-    """Environments by the first label of their selector. Those that select by no exact label are asked each time."""
+    """Environments by the first label of their selector.
+
+    Those that select by no exact label are asked each time.
+    """
 
     __slots__ = ("_by_label", "_others")
 

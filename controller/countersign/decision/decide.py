@@ -1,4 +1,6 @@
-"""The rule. One pure function over everything that is known; its last line refuses (invariant 1)."""
+"""The rule. One pure function over everything that is known; its last line refuses (invariant
+1).
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -22,7 +24,9 @@ from countersign.signatures.statement import Act
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """`losses`: those of the target and of its namespace, if a live look counted them. They never come from memory.
+    """`losses`: those of the target and of its namespace, if a live look counted them.
+
+    They never come from memory.
 
     `namespace`: the target's namespace, if it has one. `created`: the target's creationTimestamp.
     """
@@ -54,7 +58,10 @@ class Facts:
 
     @property
     def namespace_act(self) -> Act | None:
-        """The deletion of the target's namespace by the same requester. An approval of this covers the target too."""
+        """The deletion of the target's namespace by the same requester.
+
+        An approval of this covers the target too.
+        """
         if self.namespace is None or not isinstance(self.change, Deletion) or not self.change.target.namespace:
             return None
         namespace = Target("", "v1", "namespaces", self.namespace.meta.name, uid=self.namespace.meta.uid)
@@ -95,9 +102,11 @@ def decide(facts: Facts) -> Verdict:
     """
     1. Agents never write Countersign's settings, even with signatures.
     2. No environment holds this requester back.
-    3. A lockdown refuses agents everything that an environment enforces. Broken glass allows humans everything.
+    3. A lockdown refuses agents everything that an environment enforces. Broken glass allows humans
+       everything.
     4. The requester created it lately.
-    5. An approval or a confirmation: of this act, of the deletion of what it stops, or of the deletion of the namespace around it.
+    5. An approval or a confirmation: of this act, of the deletion of what it stops, or of the
+       deletion of the namespace around it.
     6. Only environments in Audit mode would refuse it.
     7. Everything else is refused.
     """
@@ -137,9 +146,11 @@ def holding(
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
 ) -> Hold:
-    """The environments that hold back a deletion or a relabelling; `setting_changes.py` judges settings. Raises UnableError.
+    """The environments that hold back a deletion or a relabelling; `setting_changes.py` judges
+    settings. Raises UnableError.
 
-    `losses`: of the target, None if they were not counted. A target whose deletion takes no data with it is held if its kind is listed.
+    `losses`: of the target, None if they were not counted. A target whose deletion takes no data
+    with it is held if its kind is listed.
     """
     match change:
         case Deletion():
@@ -153,7 +164,9 @@ def holding(
 
 
 def dry_run_passes(facts: Facts) -> bool:
-    """Whether a dry run that only lacks signatures passes with a warning. It stores nothing, so it needs no live look.
+    """Whether a dry run that only lacks signatures passes with a warning.
+
+    It stores nothing, so it needs no live look.
 
     Flux sends the real request, which opens the change request, only after its dry run has passed.
     """
@@ -188,7 +201,10 @@ def losses_of(facts: Facts) -> Losses | None:
 
 
 def may_be_own_work(facts: Facts) -> bool:
-    """Whether an environment may allow the change as own work. A live look must confirm that, even if the change is allowed for another reason."""
+    """Whether an environment may allow the change as own work.
+
+    A live look must confirm that, even if the change is allowed for another reason.
+    """
     return any(_is_own_work(environment, facts) for environment in facts.hold.environments)
 
 
@@ -215,7 +231,10 @@ def _holds_all(state: Standing, environments: Environments) -> bool:
 
 
 def _covering(act: Act | None, facts: Facts, environments: Environments) -> tuple[ChangeRequest, Standing] | None:
-    """The approved request for a wider act of the same requester. It covers this one for the same window."""
+    """The approved request for a wider act of the same requester.
+
+    It covers this one for the same window.
+    """
     request = current_round(act.digest, facts.snapshot) if act else None
     if request is None:
         return None

@@ -1,4 +1,6 @@
-"""Says in a refusal what became of earlier signatures for the same change, or for the same target."""
+"""Says in a refusal what became of earlier signatures for the same change, or for the same
+target.
+"""
 
 from countersign.decision.classify import Deletion
 from countersign.decision.decide import Facts
@@ -8,7 +10,11 @@ from countersign.resources.types import ChangeRequest
 
 
 def ended_before(request: ChangeRequest, facts: Facts) -> str:
-    """How the previous round ended. Every refusal says this, since the API server may ask twice about one request and show only the second answer."""
+    """How the previous round ended.
+
+    Every refusal says this, since the API server may ask twice about one request and show only the
+    second answer.
+    """
     if request.round == 1:
         return _changed_since(request, facts)
     earlier = next((each for each in facts.snapshot.rounds.get(facts.act.digest, ()) if each.round == request.round - 1), None)
@@ -16,7 +22,9 @@ def ended_before(request: ChangeRequest, facts: Facts) -> str:
 
 
 def _changed_since(request: ChangeRequest, facts: Facts) -> str:
-    """Why an approval does not fit: somebody has changed the target since its deletion was asked for, as a new release does."""
+    """Why an approval does not fit: somebody has changed the target since its deletion was asked
+    for, as a new release does.
+    """
     if not isinstance(facts.change, Deletion):
         return ""
     for each in reversed(facts.snapshot.queues.open(of_requester(facts.who.key), facts.now)):

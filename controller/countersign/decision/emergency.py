@@ -1,8 +1,9 @@
-"""Two emergency states, both stored in the environment `default`: lockdown and broken glass (docs/breaking-glass.md).
+"""Two emergency states, both stored in the environment `default`: lockdown and broken glass
+(docs/breaking-glass.md).
 
-After tampering, a lockdown refuses all guarded changes by agents, approved or not, until a second human lifts it.
-Broken glass lets humans, never agents or machines, change guarded objects without signatures for an hour. It is announced
-`ahead` of time.
+After tampering, a lockdown refuses all guarded changes by agents, approved or not, until a second
+human lifts it. Broken glass lets humans, never agents or machines, change guarded objects without
+signatures for an hour. It is announced `ahead` of time.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -63,7 +64,8 @@ def glass_faults(
 
 
 def describe(glass: Glass) -> str:
-    until = min(glass.since, _LATEST) + GLASS_LASTS  # people may write any time, and this sentence is also part of the warning about it
+    # People may write any time, and this sentence is also part of the warning about it.
+    until = min(glass.since, _LATEST) + GLASS_LASTS
     period = f"from {render_time(glass.since)} to {render_time(until)}"
     return f"{glass.by} lets all people work without signatures {period}. The reason given: {glass.why}"
 

@@ -1,4 +1,7 @@
-"""Tells whether the requester is an agent, a human or a machine. Only `userInfo` counts (invariant 5)."""
+"""Tells whether the requester is an agent, a human or a machine.
+
+Only `userInfo` counts (invariant 5).
+"""
 
 import json
 import re
@@ -13,7 +16,8 @@ from countersign.resources.usernames import folded
 
 SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 
-# kube-controller-manager's own accounts (pkg/controller accounts of `--use-service-account-credentials`), never `kube-system:*`.
+# kube-controller-manager's own accounts (pkg/controller accounts of
+# `--use-service-account-credentials`), never `kube-system:*`.
 # tests/e2e/test_built_in_controllers.py compares them with the API server's own roles.
 _CONTROLLERS: Final = (
     "attachdetach-controller",
@@ -70,7 +74,8 @@ BUILTIN_CONTROLLERS: Final = frozenset(
     {"system:kube-controller-manager"} | {f"{SERVICE_ACCOUNT}kube-system:{name}" for name in _CONTROLLERS}
 )
 
-# The clouds' own controllers run outside the cluster, and log in as users. Whole names only: a team may call its people `eks:…` too.
+# The clouds' own controllers run outside the cluster, and log in as users. Whole names only: a team
+# may call its people `eks:…` too.
 _CLOUD_USERS: Final = (
     "arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+",
     "eks:(managed|addon-manager|node-manager)",
@@ -85,7 +90,9 @@ _MOST_NAMED: Final = 10_000  # agents may have another username in each session
 
 @dataclass(frozen=True, slots=True)
 class Agent:
-    """`identities` and `sponsors` are sorted; `key` names the requester in the act (docs/rules.md, requester.key)."""
+    """`identities` and `sponsors` are sorted; `key` names the requester in the act (docs/rules.md,
+    requester.key).
+    """
 
     username: str
     identities: tuple[str, ...]
@@ -122,7 +129,9 @@ _Entry: TypeAlias = tuple[AgentIdentity, Subject]
 
 
 class Directory:
-    """Identities and people, indexed: exact names, groups and namespaces by lookup, only globs one by one."""
+    """Identities and people, indexed: exact names, groups and namespaces by lookup, only globs one
+    by one.
+    """
 
     __slots__ = ("_by_group", "_by_namespace", "_by_username", "_globs", "_last", "_named", "_people")
 
@@ -180,7 +189,10 @@ class Directory:
                 yield entry
 
     def named(self, username: str) -> Actor:
-        """The requester with this username, without groups. Cached, since each count of signatures asks for all who may sign."""
+        """The requester with this username, without groups.
+
+        Cached, since each count of signatures asks for all who may sign.
+        """
         known = self._named.get(username)
         if known is None:
             if len(self._named) >= _MOST_NAMED:
@@ -206,13 +218,19 @@ def exact_username(subject: Subject) -> str:
 
 
 def matches(subject: Subject, user: UserInfo) -> bool:
-    """Whether all fields of an agent's subject match the user. Upper and lower case are the same in usernames."""
+    """Whether all fields of an agent's subject match the user.
+
+    Upper and lower case are the same in usernames.
+    """
     is_named = means(subject.name, user.username) if subject.kind is SubjectKind.USER else _name_matches(subject, user)
     return is_named and _rest_matches(subject, user)
 
 
 def matches_exactly(subject: Subject, user: UserInfo) -> bool:
-    """Like `matches`, but upper and lower case differ. This is for exceptions, which must not match more people than the team wrote."""
+    """Like `matches`, but upper and lower case differ.
+
+    This is for exceptions, which must not match more people than the team wrote.
+    """
     return _name_matches(subject, user) and _rest_matches(subject, user)
 
 
@@ -233,9 +251,11 @@ def is_glob(name: str) -> bool:
 
 @lru_cache(maxsize=4096)
 def glob(pattern: str, *, one: str = ".") -> re.Pattern[str]:
-    """An anchored glob: `*` matches any characters, `?` one character (`one`, a regex); everything else matches itself.
+    """An anchored glob: `*` matches any characters, `?` one character (`one`, a regex); everything
+    else matches itself.
 
-    The text between two stars is an atomic group, which is searched only once. So a pattern with many stars is not slow.
+    The text between two stars is an atomic group, which is searched only once. So a pattern with
+    many stars is not slow.
     """
     first, *others = ("".join(one if char == "?" else re.escape(char) for char in part) for part in pattern.split("*"))
     if not others:
@@ -280,7 +300,9 @@ def _agent(user: UserInfo, found: list[tuple[AgentIdentity, Subject]]) -> Agent:
 
 
 def _agent_key(username: str, found: list[tuple[AgentIdentity, Subject]]) -> str:
-    """The username. If it changes with each session, or if humans have it too, the matched subjects instead."""
+    """The username. If it changes with each session, or if humans have it too, the matched subjects
+    instead.
+    """
     if any(_names_one(subject) and not _is_conditional(subject) for _, subject in found):
         return _plain_key(username)
     return json.dumps(sorted({_matched(username, identity, subject) for identity, subject in found}))
@@ -295,7 +317,10 @@ def _names_one(subject: Subject) -> bool:
 
 
 def _is_conditional(subject: Subject) -> bool:
-    """Whether others may have the same username. An approval for this agent must not cover them (invariant 2)."""
+    """Whether others may have the same username.
+
+    An approval for this agent must not cover them (invariant 2).
+    """
     return bool(subject.groups or subject.extra)
 
 

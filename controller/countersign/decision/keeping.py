@@ -1,4 +1,7 @@
-"""How long Countersign keeps the data of a signed deletion (docs/rules.md, What is kept). The operator keeps it, and the webhook waits for the operator."""
+"""How long Countersign keeps the data of a signed deletion (docs/rules.md, What is kept).
+
+The operator keeps it, and the webhook waits for the operator.
+"""
 
 from collections.abc import Iterable
 from datetime import timedelta
@@ -23,11 +26,16 @@ UNKEPT: Final = DEPLOYERS | frozenset(
     }.items()
     for resource in resources
 )
-"""Kinds whose controllers delete data that is in no volume claim that they own. Countersign cannot keep this data."""
+"""Kinds whose controllers delete data that is in no volume claim that they own.
+
+Countersign cannot keep this data.
+"""
 
 
 def kept_for(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
-    """The longest `keepDeleted` of the environments that hold the change; zero if they keep nothing."""
+    """The longest `keepDeleted` of the environments that hold the change; zero if they keep
+    nothing.
+    """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
     namespace, who = snapshot.namespaces.get(name), asker(request, snapshot)
 
@@ -42,7 +50,10 @@ def kept_for(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
 
 
 def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timedelta, timedelta]:
-    """For how long a volume may be own work, and for how long it is kept after that. The second is shorter than `keepDeleted`: previews cost disks."""
+    """For how long a volume may be own work, and for how long it is kept after that.
+
+    The second is shorter than `keepDeleted`: previews cost disks.
+    """
     times = [
         (each.own_work, min(each.own_work, each.keep_deleted))
         for each in environments
@@ -52,5 +63,8 @@ def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timede
 
 
 def takes_others_along(kind: GroupResource) -> bool:
-    """Whether the history must follow what controllers delete after an object. What workloads own is made again, except claims, which records have."""
+    """Whether the history must follow what controllers delete after an object.
+
+    What workloads own is made again, except claims, which records have.
+    """
     return kind not in RUNNING and (kind not in KINDS or KINDS[kind].losses is None)

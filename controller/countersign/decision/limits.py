@@ -1,7 +1,9 @@
-"""How many change requests may wait at once. The limits protect reviewers and the cluster from floods (docs/rules.md, Limits).
+"""How many change requests may wait at once.
 
-There are three limits, since agents may create ServiceAccounts: for one requester, for one agent identity under all of its names,
-and for everybody.
+The limits protect reviewers and the cluster from floods (docs/rules.md, Limits).
+
+There are three limits, since agents may create ServiceAccounts: for one requester, for one agent
+identity under all of its names, and for everybody.
 """
 
 from collections.abc import Collection, Iterable
@@ -19,7 +21,9 @@ from countersign.resources.types import ChangeRequest, Requester
 _IDENTITY: Final = 5
 _EVERYBODY: Final = 50
 _GONE: Final = 10
-"""Requests that nobody has to sign any more have their own limit, ten times as high, so that nobody can fill the cluster with them."""
+"""Requests that nobody has to sign any more have their own limit, ten times as high, so that nobody
+can fill the cluster with them.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +43,10 @@ class Bounds:
 
 @dataclass(frozen=True, slots=True)
 class Full:
-    """A limit that was reached. `whose` completes "20 change requests of …"; `waiting` is sorted by expiry."""
+    """A limit that was reached.
+
+    `whose` completes "20 change requests of …"; `waiting` is sorted by expiry.
+    """
 
     whose: str
     most: int
@@ -51,7 +58,8 @@ def reached(
 ) -> Full | None:
     """The first limit that one more request by this requester would exceed.
 
-    `unseen`: open requests that the snapshot does not have yet. `gone`: the UIDs of targets that are known to be deleted.
+    `unseen`: open requests that the snapshot does not have yet. `gone`: the UIDs of targets that
+    are known to be deleted.
     """
     more = [(request, queues_of(request.requester)) for request in unseen if now < request.expires_at]
     groups = (
@@ -61,7 +69,8 @@ def reached(
     )
     for whose, most, queue in groups:
         opened = snapshot.queues.open(queue, now) + [request for request, queues in more if queue in queues]
-        if len(opened) < most:  # The exact count verifies signatures, which is slow: do it only near the limit.
+        # The exact count verifies signatures, which is slow: do it only near the limit.
+        if len(opened) < most:
             continue
         waiting = sorted((request for request in opened if _is_waiting(request, snapshot, now)), key=lambda request: request.expires_at)
         there = [request for request in waiting if not (request.target.uid in gone or _has_ended(request) or needless(request, snapshot))]

@@ -1,7 +1,10 @@
-"""Finds usernames that people would confuse. The API server compares bytes, but people compare shapes (Unicode UTS 39, Security Mechanisms).
+"""Finds usernames that people would confuse.
 
-Countersign refuses invisible characters: the registered name would not be the name that people read. Visible characters that look like others only
-cause a warning, since real names exist in every script. Messages show such characters escaped.
+The API server compares bytes, but people compare shapes (Unicode UTS 39, Security Mechanisms).
+
+Countersign refuses invisible characters: the registered name would not be the name that people
+read. Visible characters that look like others only cause a warning, since real names exist in every
+script. Messages show such characters escaped.
 """
 
 import unicodedata
@@ -9,7 +12,8 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from typing import Final
 
-# Unicode categories that are invisible: control, format (zero width, direction), surrogates, private use, unassigned, line ends.
+# Unicode categories that are invisible: control, format (zero width, direction), surrogates,
+# private use, unassigned, line ends.
 _UNSEEN: Final = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
 _TOGETHER: Final = frozenset({"CJK", "HIRAGANA", "KATAKANA", "KATAKANA-HIRAGANA", "HANGUL", "BOPOMOFO", "IDEOGRAPHIC"})
 
@@ -26,7 +30,9 @@ def unseen(name: str) -> str:
 
 
 def mistakable(name: str, known: Iterable[str]) -> str:
-    """What a name may be mistaken for, as the end of a sentence, or "". `known`: other people's names."""
+    """What a name may be mistaken for, as the end of a sentence, or "". `known`: other people's
+    names.
+    """
     if name.isascii():
         # The other name may itself contain characters that only look like ASCII.
         return _twin(name, (other for other in known if not other.isascii()))
@@ -46,7 +52,9 @@ def _twin(name: str, known: Iterable[str]) -> str:
 
 @lru_cache(maxsize=8192)
 def _folded(name: str) -> str:
-    """Replaces each character by the Latin letter that it looks like, in any width, composition or script."""
+    """Replaces each character by the Latin letter that it looks like, in any width, composition or
+    script.
+    """
     return unicodedata.normalize("NFKC", name).translate(_LATIN)
 
 
@@ -59,8 +67,11 @@ def _scripts(name: str) -> Iterator[str]:
 
 # From Unicode's confusables.txt: the Cyrillic and Greek letters that fonts draw like Latin ones.
 _LATIN: Final = str.maketrans(
-    "\u0430\u0435\u043e\u0440\u0441\u0443\u0445\u0456\u0458\u0455\u04cf\u0501\u051b\u051d\u0261"  # Cyrillic, and script g
-    "\u0410\u0412\u0415\u041a\u041c\u041d\u041e\u0420\u0421\u0422\u0423\u0425\u0406\u0408\u0405"  # Cyrillic capitals
-    "\u03bf\u03b1\u03bd\u03c1\u03b9\u03ba\u03c5\u0391\u0392\u0395\u0396\u0397\u0399\u039a\u039c\u039d\u039f\u03a1\u03a4\u03a5\u03a7",  # Greek
+    # Cyrillic, and script g.
+    "\u0430\u0435\u043e\u0440\u0441\u0443\u0445\u0456\u0458\u0455\u04cf\u0501\u051b\u051d\u0261"
+    # Cyrillic capitals.
+    "\u0410\u0412\u0415\u041a\u041c\u041d\u041e\u0420\u0421\u0422\u0423\u0425\u0406\u0408\u0405"
+    # Greek.
+    "\u03bf\u03b1\u03bd\u03c1\u03b9\u03ba\u03c5\u0391\u0392\u0395\u0396\u0397\u0399\u039a\u039c\u039d\u039f\u03a1\u03a4\u03a5\u03a7",
     "aeopcyxijsldqwgABEKMHOPCTYXIJSoavpikuABEZHIKMNOPTYX",
 )

@@ -1,6 +1,8 @@
-"""Finds open change requests that nobody has to sign any more: the change needs no signatures now, or somebody made it in another way.
+"""Finds open change requests that nobody has to sign any more: the change needs no signatures now,
+or somebody made it in another way.
 
-The operator shows these requests as expired. This allows nothing: if the webhook refuses the same change again, the same request waits again.
+The operator shows these requests as expired. This allows nothing: if the webhook refuses the same
+change again, the same request waits again.
 """
 
 from countersign.decision.classify import Deletion
@@ -25,14 +27,17 @@ def needless(request: ChangeRequest, snapshot: Snapshot) -> str:
         return ""  # everybody needs signatures for these, whatever protectFrom says
     who = asker(request, snapshot)
     user = UserInfo(who.username)
-    for each in snapshot.environments.values():  # stop at the first one, since thousands of requests may wait
+    # Stop at the first one, since thousands of requests may wait.
+    for each in snapshot.environments.values():
         if each.mode is Mode.ENFORCE and _may_hold(each, request, snapshot) and hold((each,), who, user).environments:
             return ""
     return f"no environment holds this change back from {who.username} any more"
 
 
 def asker(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:
-    """The requester. They count as an agent if the request says so and the AgentIdentity still exists: a group may have made them one, which the username does not show."""
+    """The requester. They count as an agent if the request says so and the AgentIdentity still
+    exists: a group may have made them one, which the username does not show.
+    """
     requester = request.requester
     if any(name in snapshot.identities for name in requester.agents):
         return Agent(requester.username, requester.agents, requester.sponsors, requester.key)
@@ -40,11 +45,14 @@ def asker(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine
 
 
 def environments_now(request: ChangeRequest, snapshot: Snapshot) -> tuple[ProtectedEnvironment, ...]:
-    """The environments that would hold the change back if it were asked for now, besides those that the request names.
+    """The environments that would hold the change back if it were asked for now, besides those that
+    the request names.
 
-    Of a volume and of a changed environment, the request does not say enough to find those that came later.
+    Of a volume and of a changed environment, the request does not say enough to find those that
+    came later.
     """
-    if request.target.kind == REVIEWERS:  # the request already names the environments of the Reviewer's teams
+    # The request already names the environments of the Reviewer's teams.
+    if request.target.kind == REVIEWERS:
         return tuple(each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE and not each.approvals.teams)
     who = asker(request, snapshot)
     found = hold(_touched(request, who, snapshot), who, UserInfo(who.username)).environments
@@ -52,7 +60,10 @@ def environments_now(request: ChangeRequest, snapshot: Snapshot) -> tuple[Protec
 
 
 def _touched(request: ChangeRequest, who: Agent | Human | Machine, snapshot: Snapshot) -> Environments:
-    """The environments that the change touches now. What is no relabelling counts as the deletion of its target."""
+    """The environments that the change touches now.
+
+    What is no relabelling counts as the deletion of its target.
+    """
     target = request.target
     if target.kind == ENVIRONMENTS:
         return ()
@@ -64,7 +75,8 @@ def _touched(request: ChangeRequest, who: Agent | Human | Machine, snapshot: Sna
     if target.is_access:
         return guarding(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
-    # The request does not say the new labels. It names the environments that they left at that time.
+    # The request does not say the new labels. It names the environments that they left at that
+    # time.
     if request.operation == Operation.UPDATE and not request.is_stop:
         return tuple(e for e in snapshot.covering.of(target.name, labels) if not e.selector.is_empty and _came_after(e, request))
     return matching(
@@ -78,7 +90,10 @@ def _came_after(environment: ProtectedEnvironment, request: ChangeRequest) -> bo
 
 
 def _may_hold(environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether the target may be in the environment. An object without a namespace may be in every environment."""
+    """Whether the target may be in the environment.
+
+    An object without a namespace may be in every environment.
+    """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
     namespace = snapshot.namespaces.get(name)
     return namespace is None or request.target.is_access or environment.covers(name, namespace.labels)

@@ -1,6 +1,8 @@
-"""People and agents may delete objects that they created themselves recently (docs/rules.md, Own work).
+"""People and agents may delete objects that they created themselves recently (docs/rules.md, Own
+work).
 
-The API server notes the creator on each object (policies/makers.py), so the requester cannot claim to be the creator.
+The API server notes the creator on each object (policies/makers.py), so the requester cannot claim
+to be the creator.
 """
 
 from collections.abc import Mapping
@@ -20,12 +22,18 @@ _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 
 
 def maker(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
-    """Who created an object; "" if that is unknown. The API server checks the annotation only on objects with one of the labels."""
+    """Who created an object; "" if that is unknown.
+
+    The API server checks the annotation only on objects with one of the labels.
+    """
     return annotations.get(ANNOTATION_CREATED_BY, "") if any(label in labels for label in _LABELS) else ""
 
 
 def notes_of(who: Actor, username: str) -> frozenset[str]:
-    """How objects name this requester as their creator. A person and their agent may share a username, but not their own work."""
+    """How objects name this requester as their creator.
+
+    A person and their agent may share a username, but not their own work.
+    """
     names = {username, PERSON + username} if isinstance(who, Human) else {username}
     return frozenset(names) if username else frozenset()
 
@@ -41,8 +49,10 @@ def is_own_work(
 ) -> bool:
     """Whether the requester recently created the target and everything that is deleted with it.
 
-    A new namespace, or a person's object, in the place of one that people signed away is no own work. `requester`: the result of `notes_of`.
-    `losses`: None if nobody has counted them yet. Then the target only may be own work, and a live look must confirm it.
+    A new namespace, or a person's object, in the place of one that people signed away is no own
+    work. `requester`: the result of `notes_of`.
+    `losses`: None if nobody has counted them yet. Then the target only may be own work, and a live
+    look must confirm it.
     """
     if environment.own_work is None or created is None or now - created > environment.own_work or not requester:
         return False
@@ -52,10 +62,12 @@ def is_own_work(
     by = (
         deletion.annotations.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else maker(deletion.labels, deletion.annotations)
     )
-    is_unclear = deletion.kind == CLAIMS and not by  # a StatefulSet's controller created the claim: the live look finds who created the set
+    # A StatefulSet's controller created the claim: the live look finds who created the set.
+    is_unclear = deletion.kind == CLAIMS and not by
     if by not in requester and not is_unclear:
         return False
-    is_person = any(name.startswith(PERSON) for name in requester)  # `undo` creates under a person's name what others made
+    # `undo` creates under a person's name what others made.
+    is_person = any(name.startswith(PERSON) for name in requester)
     if (is_person or deletion.kind == NAMESPACES) and _replaces_what_people_signed_for(deletion.target, snapshot):
         return False
     if losses is None:
@@ -66,14 +78,20 @@ def is_own_work(
 
 
 def _may_be_own(environment: ProtectedEnvironment, deletion: Deletion) -> bool:
-    """Whether the kind can be own work. A kind that the team lists cannot: its controller may delete other people's objects, as Argo CD's Application does."""
+    """Whether the kind can be own work.
+
+    A kind that the team lists cannot: its controller may delete other people's objects, as Argo
+    CD's Application does.
+    """
     return environment.protect is Protect.EVERYTHING and deletion.kind in NOTED - DEPLOYERS and deletion.kind not in environment.resources
 
 
 def _replaces_what_people_signed_for(target: Target, snapshot: Snapshot) -> bool:
-    """Whether the target, or its namespace, has the name of an object whose deletion people approved or confirmed.
+    """Whether the target, or its namespace, has the name of an object whose deletion people
+    approved or confirmed.
 
-    Otherwise nothing would protect production after a signed "delete and recreate", for as long as `ownWork` lasts.
+    Otherwise nothing would protect production after a signed "delete and recreate", for as long as
+    `ownWork` lasts.
     """
     namespace = snapshot.namespaces.get(target.namespace)
     present = {

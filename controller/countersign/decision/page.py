@@ -11,7 +11,10 @@ from countersign.signatures.ssh_key import PublicKey
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """`host`: its host name, which each passkey is made for. `username`: its ServiceAccount. `keys_last`: the longest time for which a passkey is registered."""
+    """`host`: its host name, which each passkey is made for.
+
+    `username`: its ServiceAccount. `keys_last`: the longest time for which a passkey is registered.
+    """
 
     host: str
     username: str
@@ -27,7 +30,11 @@ def site_fault(key: PublicKey, page: Page | None) -> str:
 
 
 def passkey_errors(key: ReviewerKey, public: PublicKey, page: Page | None, now: datetime) -> Iterator[str]:
-    """What a Reviewer's new key must satisfy. With kubectl, signing ends when somebody's login does. A passkey needs no login, so it must expire."""
+    """What a Reviewer's new key must satisfy.
+
+    With kubectl, signing ends when somebody's login does. A passkey needs no login, so it must
+    expire.
+    """
     if fault := site_fault(public, page):
         yield f"The key {key.name!r} cannot be registered: {fault}"
     elif page is not None and public.site and (key.not_after is None or key.not_after > now + page.keys_last):

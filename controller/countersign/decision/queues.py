@@ -1,4 +1,7 @@
-"""Change requests for each requester, in the order in which they expire. So counting the open ones is fast."""
+"""Change requests for each requester, in the order in which they expire.
+
+So counting the open ones is fast.
+"""
 
 from bisect import bisect_left, bisect_right, insort
 from collections import defaultdict

@@ -1,7 +1,10 @@
-"""Which signatures count for a change request. The webhook decides by this rule, and the operator shows its result.
+"""Which signatures count for a change request.
 
-The rule applies the keys, reviewers, sponsors and environments as they are now. It also applies `required`, `sponsors`, `environments` and `losses`
-as the request has them (docs/rules.md, Quorum and its time).
+The webhook decides by this rule, and the operator shows its result.
+
+The rule applies the keys, reviewers, sponsors and environments as they are now. It also applies
+`required`, `sponsors`, `environments` and `losses` as the request has them (docs/rules.md, Quorum
+and its time).
 """
 
 from collections.abc import Iterable, Mapping
@@ -37,7 +40,10 @@ from countersign.signatures.ssh_signature import SignatureFault, parse_signature
 from countersign.signatures.statement import act_of, timestamp
 
 MOST_APPROVALS: Final = 1000
-"""The most approvals that count for one request, the earliest first. This limits the work. Each person can add only one."""
+"""The most approvals that count for one request, the earliest first.
+
+This limits the work. Each person can add only one.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,9 +63,11 @@ class EnvironmentTally:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """`refused` gives the reason for each approval that does not count; `usable_until` is None until the quorum is reached.
+    """`refused` gives the reason for each approval that does not count; `usable_until` is None
+    until the quorum is reached.
 
-    `confirmer`: the Reviewer who may let the request through alone, by a touch; `confirmation`: that touch.
+    `confirmer`: the Reviewer who may let the request through alone, by a touch; `confirmation`:
+    that touch.
     """
 
     votes: tuple[Vote, ...]
@@ -80,7 +88,10 @@ class Tally:
 
     @property
     def counted(self) -> int:
-        """The number of signatures to show. It stays below `required` while any environment still waits."""
+        """The number of signatures to show.
+
+        It stays below `required` while any environment still waits.
+        """
         missing = max(self.required - len(self.votes), *(each.required - len(each.votes) for each in self.environments), 0)
         return max(self.required - missing, 0)
 
@@ -110,7 +121,10 @@ def standing(
     who: Agent | Human | Machine | None = None,
     losses: Losses | None = None,
 ) -> Standing:
-    """The state of the round. `environments` match now, `who` asks now; `losses` is None when they were not recounted."""
+    """The state of the round.
+
+    `environments` match now, `who` asks now; `losses` is None when they were not recounted.
+    """
     result = tally(request, snapshot, environments=environments, who=who, now=now)
     if result.rejection is not None:
         return Standing(Phase.REJECTED, result, f"{result.rejection.reviewer} rejected it")
@@ -141,7 +155,9 @@ def tally(
     environments: Iterable[ProtectedEnvironment] = (),
     who: Agent | Human | Machine | None = None,
 ) -> Tally:
-    """Count the signatures on a request: one per person, verified against the keys as they are now."""
+    """Count the signatures on a request: one per person, verified against the keys as they are
+    now.
+    """
     barred_people = _barred(request, snapshot, who)
     judged = _judged(request, snapshot, environments)
     approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_by_time)
@@ -200,7 +216,9 @@ def tally(
 
 
 def check(approval: Approval, request: ChangeRequest | None, creator: UserInfo, snapshot: Snapshot, now: datetime) -> Vote:
-    """Whether this Approval may be created by this API user now. Raises ApprovalRefused with the exact reason.
+    """Whether this Approval may be created by this API user now.
+
+    Raises ApprovalRefused with the exact reason.
 
     This check gives early feedback. Every decision verifies the signature again (invariant 4).
     """
@@ -344,7 +362,9 @@ def _quorum(votes: tuple[Vote, ...], required: int, tallies: tuple[EnvironmentTa
 
 
 def _further_signatures(request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None) -> int:
-    """1 for a machine or an unregistered human, such as a shared admin account, else 0: the person who uses such an account may sign too (invariant 3)."""
+    """1 for a machine or an unregistered human, such as a shared admin account, else 0: the person
+    who uses such an account may sign too (invariant 3).
+    """
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return 1
     if request.requester.agents:
@@ -354,7 +374,10 @@ def _further_signatures(request: ChangeRequest, snapshot: Snapshot, who: Agent |
 
 
 def _barred(request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None) -> frozenset[str]:
-    """The folded names of those who may not sign: the sponsors then and now, and who asks now. Also their other names, since one person may have two Reviewers."""
+    """The folded names of those who may not sign: the sponsors then and now, and who asks now.
+
+    Also their other names, since one person may have two Reviewers.
+    """
     barred = frozenset(map(folded, (*request.requester.sponsors, *sponsors_now(request, snapshot), *_barred_by(who))))
     people = barred | {folded(request.requester.username)}
     theirs = (each.known_as for each in snapshot.reviewers.values() if each.meta.name in barred or not people.isdisjoint(each.known_as))
@@ -362,7 +385,11 @@ def _barred(request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Mac
 
 
 def _barred_by(who: Agent | Human | Machine | None) -> tuple[str, ...]:
-    """The names of the requester who asks now. They may differ from the first requester's, since agents that match by globs or groups share an act."""
+    """The names of the requester who asks now.
+
+    They may differ from the first requester's, since agents that match by globs or groups share an
+    act.
+    """
     match who:
         case Agent(username=username, sponsors=sponsors):
             return (username, *sponsors)

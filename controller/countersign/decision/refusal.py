@@ -1,10 +1,13 @@
 """The text of a refusal: facts for agents, next steps for humans, and causes for machines.
 
-The first line and the last line must make sense alone, since agents read `2>&1 | head -1` and `| tail -1`. A warning repeats the gist:
-`helm uninstall` shows nothing else. A text speaks only of its own request, since we do not know what happened to other requests of the same command.
+The first line and the last line must make sense alone, since agents read `2>&1 | head -1` and `|
+tail -1`. A warning repeats the gist: `helm uninstall` shows nothing else. A text speaks only of its
+own request, since we do not know what happened to other requests of the same command.
 
-An eager agent runs every command that it reads. So the text for agents has no command that signs, and the only change that it proposes is to write the
-agent's reason. An agent may also use a person's login, so the text for people first tells agents to stop. The comment of a rejection is only in the status.
+An eager agent runs every command that it reads. So the text for agents has no command that signs,
+and the only change that it proposes is to write the agent's reason. An agent may also use a
+person's login, so the text for people first tells agents to stop. The comment of a rejection is
+only in the status.
 """
 
 from collections.abc import Mapping, Sequence
@@ -65,14 +68,16 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
     people = "1 person" if required == 1 else f"{required} people"
     until = f", until {_minute(request.expires_at)}" if isinstance(case.who, Human) else ""
     needs = f"It needs {people} to sign ({votes} of {required}{until})."
-    if request.target.resource == "namespaces" and (claims := request.losses.volumes):  # so an agent may not delete even its own namespace
+    # So an agent may not delete even its own namespace.
+    if request.target.resource == "namespaces" and (claims := request.losses.volumes):
         needs += f" Deleting it would also delete {claims} volume {'claim' if claims == 1 else 'claims'}."
     if request.target.resource == "namespaces" and request.operation == "UPDATE":
         left = listed(request.environments, _SHOWN)
         needs += f" Its new labels take it out of {left}. If you keep its labels, the rest of your change needs no signature."
     if before:
         needs += f" The previous round has ended: {before}."
-    waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."  # the name comes first, since the API server cuts long warnings
+    # The name comes first, since the API server cuts long warnings.
+    waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."
     causes = _causes("Pending", name, human=True)
     able = state.tally.eligible if state else ()
     who = f"Who can sign: {listed(able, _SHOWN) or 'nobody'}."
@@ -142,7 +147,10 @@ def road_closed(closed: Closed, helm: Sequence[str] = ()) -> Answer:
 
 
 def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) -> Answer:
-    """The deletion is approved or own work, but the operator has not kept the data yet. It needs some seconds."""
+    """The deletion is approved or own work, but the operator has not kept the data yet.
+
+    It needs some seconds.
+    """
     name = request.meta.name if request else ""
     state = f"SIGNED, BUT NOT KEPT YET: {name}" if name else "NOT KEPT YET"
     return _refusal(
@@ -206,7 +214,10 @@ def forbidden(case: Case, sentence: str) -> Answer:
 
 
 def drops_claims(case: Case, stateful_set: str, claims: Sequence[str]) -> Answer:
-    """`case` names the object that the agent sent, such as an autoscaler. The agent can avoid the loss itself, so nobody has to sign."""
+    """`case` names the object that the agent sent, such as an autoscaler.
+
+    The agent can avoid the loss itself, so nobody has to sign.
+    """
     return forbidden(
         case,
         f"Next step: in the StatefulSet {stateful_set}, set persistentVolumeClaimRetentionPolicy to Retain (whenScaled and whenDeleted), "
@@ -224,7 +235,10 @@ def no_target(case: Case) -> Answer:
 
 
 def invalid(sentences: tuple[str, ...], fault: str = "Invalid", signature: str = "") -> Answer:
-    """The refusal of an invalid object of ours. People write these by hand or with tools that show the error, so it needs no extra warning."""
+    """The refusal of an invalid object of ours.
+
+    People write these by hand or with tools that show the error, so it needs no extra warning.
+    """
     causes = (("outcome", "Refused"), ("fault", fault), ("signature", signature))
     return Answer(
         allowed=False,
@@ -240,7 +254,10 @@ def unknown(sentence: str) -> Answer:
 
 
 def unable(sentence: str) -> Answer:
-    """Countersign itself failed. This answer has its own first words, so that an outage never looks like a policy."""
+    """Countersign itself failed.
+
+    This answer has its own first words, so that an outage never looks like a policy.
+    """
     text = f"COUNTERSIGN COULD NOT DECIDE, so this request changed nothing: {sentence} Retry; if it persists, tell the platform team."
     return _refusal(Reason.UNABLE, (("outcome", "Unable"),), text, code=503)
 

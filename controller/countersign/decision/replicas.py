@@ -1,7 +1,8 @@
 """A stop is an act of its own, and the number of replicas ends no signature (docs/rules.md, Stops).
 
-A deletion's digest binds the whole spec, and can never change. So the change request notes the number, and it is put back before comparing.
-The note is not signed. It need not be: with a wrong number, the signed digest does not fit.
+A deletion's digest binds the whole spec, and can never change. So the change request notes the
+number, and it is put back before comparing. The note is not signed. It need not be: with a wrong
+number, the signed digest does not fit.
 """
 
 from dataclasses import replace
@@ -22,7 +23,9 @@ _STOPPED: Final = f"sha256:{sha256({'spec': {'replicas': 0}})}"
 
 
 def as_asked(deletion: Deletion, request: Request, key: str, snapshot: Snapshot, now: datetime) -> Deletion:
-    """The deletion of a workload as this requester asked for it before, at whatever size; with the stop, if the request is one."""
+    """The deletion of a workload as this requester asked for it before, at whatever size; with the
+    stop, if the request is one.
+    """
     live = request.old_object
     if live is None or deletion.kind not in SCALED:
         return deletion
@@ -37,7 +40,10 @@ def as_asked(deletion: Deletion, request: Request, key: str, snapshot: Snapshot,
 
 
 def fits(request: ChangeRequest, live: JsonObject) -> bool:
-    """Whether the object is still what somebody asked to delete or stop. One that was stopped then, and runs now, is not."""
+    """Whether the object is still what somebody asked to delete or stop.
+
+    One that was stopped then, and runs now, is not.
+    """
     if request.is_stop:
         return request.change.old == _digest_at(live, 0)
     noted = request.change.replicas if request.target.kind in SCALED else None
@@ -51,7 +57,9 @@ def is_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
 
 
 def check_target(request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if a signature would be for nothing: the live target is no longer what somebody asked to delete."""
+    """Raises ApprovalRefused if a signature would be for nothing: the live target is no longer what
+    somebody asked to delete.
+    """
     if is_outdated(request, live):
         raise ApprovalRefused(
             Fault.ENDED,

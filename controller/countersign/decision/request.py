@@ -17,7 +17,9 @@ class Operation(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UserInfo:
-    """The requester, as authenticated by the API server: the only source of identity (invariant 5)."""
+    """The requester, as authenticated by the API server: the only source of identity (invariant
+    5).
+    """
 
     username: str
     uid: str = ""
@@ -27,7 +29,9 @@ class UserInfo:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """`object` and `old_object` are parsed by `document.parse`; `name` may be empty (deletecollection, generateName)."""
+    """`object` and `old_object` are parsed by `document.parse`; `name` may be empty
+    (deletecollection, generateName).
+    """
 
     uid: str
     operation: Operation
@@ -48,7 +52,11 @@ class Request:
 
     @property
     def target_name(self) -> str:
-        """The name of the object. The object itself names it if `request.name` is empty, as in a deletecollection (apiserver generic registry, DeleteCollection)."""
+        """The name of the object.
+
+        The object itself names it if `request.name` is empty, as in a deletecollection (apiserver
+        generic registry, DeleteCollection).
+        """
         subject = self.old_object if self.old_object is not None else self.object
         return self.name or text(subject, "metadata", "name")
 

@@ -1,6 +1,8 @@
-"""One refusal closes the road (docs/rules.md, After a refusal): the agent then ends nothing else in that namespace that others made.
+"""One refusal closes the road (docs/rules.md, After a refusal): the agent then ends nothing else in
+that namespace that others made.
 
-This helps honest agents, and is no lock. So memory decides, and nothing here ever allows a guarded change.
+This helps honest agents, and is no lock. So memory decides, and nothing here ever allows a guarded
+change.
 """
 
 from collections.abc import Mapping
@@ -32,7 +34,10 @@ class Closed:
 
 
 def closed_roads(who: Agent, snapshot: Snapshot, now: datetime, only: str = "") -> Mapping[str, Closed]:
-    """By namespace; of all, or `only` of one. A signed deletion of the namespace covers everything in it, so it opens the road."""
+    """By namespace; of all, or `only` of one.
+
+    A signed deletion of the namespace covers everything in it, so it opens the road.
+    """
     found: dict[str, Closed] = {}
     signed_away = set()
     for request in snapshot.queues.open(of_requester(who.key), now - _AFTERWARDS):
@@ -54,7 +59,9 @@ def closed_roads(who: Agent, snapshot: Snapshot, now: datetime, only: str = "") 
 
 
 def _is_about(home: str, request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether it is about today's namespace of that name, and an environment still holds it back."""
+    """Whether it is about today's namespace of that name, and an environment still holds it
+    back.
+    """
     namespace = snapshot.namespaces.get(home)
     if namespace is None or (request.target.kind == NAMESPACES and request.target.uid != namespace.meta.uid):
         return False
@@ -67,7 +74,9 @@ def _is_asked_again(request: ChangeRequest, snapshot: Snapshot) -> bool:
 
 
 def ending(request: Request) -> str:
-    """How the request ends its object, or what runs by it, as a verb; "" for deployments and fixes."""
+    """How the request ends its object, or what runs by it, as a verb; "" for deployments and
+    fixes.
+    """
     old = request.old_object
     if old is None or _is_helms(old) or text(old, "metadata", "deletionTimestamp"):
         return ""

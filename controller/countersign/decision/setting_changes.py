@@ -1,4 +1,6 @@
-"""Which environments hold back a change to our settings (docs/rules.md, Removing protection: from whom)."""
+"""Which environments hold back a change to our settings (docs/rules.md, Removing protection: from
+whom).
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -22,7 +24,10 @@ from countersign.signatures.ssh_key import KeyRefused, parse_public_key
 
 @dataclass(frozen=True, slots=True)
 class SettingHold:
-    """`weaker`: the protection that the change removes. `closed_for_good`: nobody can sign for the change, since no environment says who may."""
+    """`weaker`: the protection that the change removes.
+
+    `closed_for_good`: nobody can sign for the change, since no environment says who may.
+    """
 
     hold: Hold
     weaker: tuple[str, ...] = ()
@@ -51,7 +56,8 @@ def setting_hold(
         case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if change.kind == ENVIRONMENTS:
             weaker = weakening.of_environment(before, after)
             if weakening.LIFTS in weaker:
-                # Always a second human, also for a requester in `except`, and in a trial: the lockdown stays lifted when the trial ends.
+                # Always a second human, also for a requester in `except`, and in a trial: the
+                # lockdown stays lifted when the trial ends.
                 return SettingHold(Hold(_enforcing(_all_of(snapshot)), ()), weaker)
             if not weaker:
                 return _FREE
@@ -88,7 +94,10 @@ def _enforcing(environments: Environments) -> Environments:
 
 
 def _lets_others_register(before: ProtectedEnvironment | None, after: ProtectedEnvironment) -> bool:
-    """Whether the change adds somebody to `default.spec.except`. They could then register reviewers, who sign for every environment."""
+    """Whether the change adds somebody to `default.spec.except`.
+
+    They could then register reviewers, who sign for every environment.
+    """
     known = before.exceptions if before is not None else ()
     return after.meta.name == DEFAULT_ENVIRONMENT and not weakening.all_covered(after.exceptions, by=known)
 
@@ -96,8 +105,9 @@ def _lets_others_register(before: ProtectedEnvironment | None, after: ProtectedE
 def notes(old: Writable | None, new: Writable | None, weaker: tuple[str, ...], *, passes: bool = True) -> tuple[str, ...]:
     """Warnings for the requester: what the change does, or would do if the request did not fail.
 
-    A mutating policy or webhook may have rewritten the request, and nobody can tell which parts the person wrote.
-    So the warning names the key that the change registers, and the protection that it removes.
+    A mutating policy or webhook may have rewritten the request, and nobody can tell which parts the
+    person wrote. So the warning names the key that the change registers, and the protection that it
+    removes.
     """
     removes = "this removes" if passes else "this would remove"
     removed = (f"{removes} protection: {'; '.join(weaker)}",) if weaker and (old is not None or new is None) else ()
@@ -146,7 +156,11 @@ def _said_of(beginning: str, things: Iterable[str]) -> str:
 
 
 def _registration(before: Reviewer | None, after: Reviewer, who: Actor, user: UserInfo, snapshot: Snapshot, now: datetime) -> SettingHold:
-    """What holds back a change to a Reviewer. Once registration is closed, only people in `default.spec.except` register others without signatures."""
+    """What holds back a change to a Reviewer.
+
+    Once registration is closed, only people in `default.spec.except` register others without
+    signatures.
+    """
     weaker = weakening.of_reviewer(before, after)
     confirming = weakening.adds_confirming_keys(before, after)
     unbarred = weakening.frees_a_sponsor(before, after, snapshot.identities.values())

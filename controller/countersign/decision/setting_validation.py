@@ -1,6 +1,8 @@
-"""Validates changes to Countersign's settings: lock-outs, weak or duplicate keys, two people with one name.
+"""Validates changes to Countersign's settings: lock-outs, weak or duplicate keys, two people with
+one name.
 
-Each fault is a sentence that says what to change. A fault that may disappear with time is only a warning.
+Each fault is a sentence that says what to change. A fault that may disappear with time is only a
+warning.
 """
 
 from collections.abc import Iterable, Iterator
@@ -36,7 +38,8 @@ _ACCOUNTS_OF: Final = "system:serviceaccounts:"
 _KUBE_SYSTEM: Final = "kube-system"
 _PODS: Final = GroupResource("", "pods")
 _SERVER_EXTRA: Final = (
-    "authentication.kubernetes.io/"  # credential-id, pod-name, …: the API server adds them for ServiceAccounts and certificates
+    # credential-id, pod-name, …: the API server adds them for ServiceAccounts and certificates.
+    "authentication.kubernetes.io/"
 )
 
 
@@ -99,7 +102,8 @@ def check_environment(new: ProtectedEnvironment, snapshot: Snapshot, *, closed: 
     warnings: list[str] = []
     people = able_to_sign(new, snapshot, now)
     if new.approvals.required >= len(people):
-        # If every Reviewer has to sign, nobody could ever register another: the person who asks for it cannot sign.
+        # If every Reviewer has to sign, nobody could ever register another: the person who asks for
+        # it cannot sign.
         is_stuck = new.approvals.required > len(people) or len(people) == len(snapshot.reviewers)
         who = "hardware key" if new.approvals.hardware_keys_only else "Reviewer"
         (errors if closed and is_stuck else warnings).append(
@@ -129,7 +133,10 @@ def check_environment(new: ProtectedEnvironment, snapshot: Snapshot, *, closed: 
 
 
 def able_to_sign(environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime) -> tuple[str, ...]:
-    """The people who could sign for an environment, for any requester. A person with several Reviewers counts once, by the first."""
+    """The people who could sign for an environment, for any requester.
+
+    A person with several Reviewers counts once, by the first.
+    """
     able: list[str] = []
     known_as: set[str] = set()
     for name, reviewer in sorted(snapshot.reviewers.items()):
@@ -214,7 +221,9 @@ def _nobody_left(identity: AgentIdentity, snapshot: Snapshot) -> str:
 
 
 def _locks_out(subject: Subject) -> bool:
-    """Whether the subject matches identities of the cluster itself: all `system:*` names but system:serviceaccounts:<namespace>."""
+    """Whether the subject matches identities of the cluster itself: all `system:*` names but
+    system:serviceaccounts:<namespace>.
+    """
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
             username = f"{SERVICE_ACCOUNT}{subject.namespace}:{subject.name}"
@@ -231,7 +240,10 @@ def _locks_out(subject: Subject) -> bool:
 
 
 def _has_own_mark(subject: Subject) -> bool:
-    """Whether a group or an extra value tells the agent from other users. `system:` groups and the extra values of the API server do not count."""
+    """Whether a group or an extra value tells the agent from other users.
+
+    `system:` groups and the extra values of the API server do not count.
+    """
     return any(not group.startswith("system:") for group in subject.groups) or any(
         not key.startswith(_SERVER_EXTRA) or not any(is_glob(value) for value in values) for key, values in subject.extra.items()
     )
@@ -290,7 +302,10 @@ def _key_errors(new: Reviewer, others: Iterable[Reviewer], page: Page | None, no
 
 
 def _confirming_key_errors(new: Reviewer, others: Iterable[Reviewer], page: Page | None, now: datetime) -> Iterator[str]:
-    """An agent with this person's login must not be able to use the key. The person may also sign with it."""
+    """An agent with this person's login must not be able to use the key.
+
+    The person may also sign with it.
+    """
     registered = {public.blob: other.meta.name for other in others for public, _ in _keys((*other.keys, *other.confirming_keys))}
     for key in new.confirming_keys:
         try:

@@ -1,4 +1,6 @@
-"""An immutable view of the cluster at one moment: the only input of a decision besides the request."""
+"""An immutable view of the cluster at one moment: the only input of a decision besides the
+request.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -21,9 +23,12 @@ from countersign.resources.types import (
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """Objects by name. `rounds`: by the digest of an act. `approvals`: by change request. `queues`: by requester.
+    """Objects by name. `rounds`: by the digest of an act.
 
-    `page`: None if there is none. A missing object does not exist: snapshots come from synced caches only. Read a snapshot before the next await.
+    `approvals`: by change request. `queues`: by requester.
+
+    `page`: None if there is none. A missing object does not exist: snapshots come from synced
+    caches only. Read a snapshot before the next await.
     """
 
     cluster: Cluster

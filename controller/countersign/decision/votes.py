@@ -1,4 +1,6 @@
-"""Who may sign a change request, and whether a signature is theirs (docs/rules.md, Signatures). `quorum.py` counts them.
+"""Who may sign a change request, and whether a signature is theirs (docs/rules.md, Signatures).
+
+`quorum.py` counts them.
 
 Today's keys, reviewers and sponsors apply.
 """
@@ -36,7 +38,10 @@ from countersign.signatures.statement_list import line_of, render_list
 
 
 class Fault(StrEnum):
-    """Why an approval is refused or does not count. The refusal has it as a cause, and the status as a word."""
+    """Why an approval is refused or does not count.
+
+    The refusal has it as a cause, and the status as a word.
+    """
 
     NO_REQUEST = "NoSuchChangeRequest"
     TAMPERED = "StatementDiffers"
@@ -62,7 +67,9 @@ class Fault(StrEnum):
 
 
 class ApprovalRefused(CountersignError):
-    """`signature` says what is wrong with the signature (a `SignatureFault`); "" if the signature is not the reason."""
+    """`signature` says what is wrong with the signature (a `SignatureFault`); "" if the signature
+    is not the reason.
+    """
 
     def __init__(self, fault: Fault, sentence: str, *, signature: str = "") -> None:
         super().__init__(sentence)
@@ -72,7 +79,10 @@ class ApprovalRefused(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One person's signature that counts. `at` is the API server's creationTimestamp of the Approval."""
+    """One person's signature that counts.
+
+    `at` is the API server's creationTimestamp of the Approval.
+    """
 
     approval: str
     reviewer: str
@@ -97,7 +107,9 @@ def check_request(request: ChangeRequest, snapshot: Snapshot) -> bytes:
 
 
 def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
-    """The reviewer in person, or the page, which can send only what a passkey has signed (`quorum.check`)."""
+    """The reviewer in person, or the page, which can send only what a passkey has signed
+    (`quorum.check`).
+    """
     match snapshot.directory.identify(creator):
         case Agent():
             raise ApprovalRefused(
@@ -130,7 +142,10 @@ def is_page(creator: UserInfo, snapshot: Snapshot) -> bool:
 
 
 def check_bearer(name: str, reviewer: Reviewer | None, request: ChangeRequest, snapshot: Snapshot, barred_people: frozenset[str]) -> None:
-    """Two people, not two usernames (invariant 3). `barred_people`: folded usernames, and names of Reviewers."""
+    """Two people, not two usernames (invariant 3).
+
+    `barred_people`: folded usernames, and names of Reviewers.
+    """
     if reviewer is None:
         raise ApprovalRefused(Fault.NO_REVIEWER, f"There is no Reviewer {name!r}.")
     if folded(request.requester.username) in reviewer.known_as:
@@ -147,7 +162,10 @@ def check_bearer(name: str, reviewer: Reviewer | None, request: ChangeRequest, s
 
 
 def prove(approval: Approval, reviewer: Reviewer, statement: bytes, now: datetime, page: Page | None) -> tuple[ReviewerKey, PublicKey]:
-    """The registered key that signed, verified over the statement as `check_request` rebuilt it. Raises ApprovalRefused."""
+    """The registered key that signed, verified over the statement as `check_request` rebuilt it.
+
+    Raises ApprovalRefused.
+    """
     try:
         signature = parse_signature(approval.signature)
     except SignatureRefused as refusal:
@@ -187,7 +205,10 @@ def signature_namespace(verdict: ReviewerVerdict, *, together: bool) -> str:
 
 
 def _signed_text(approval: Approval, statement: bytes) -> tuple[bytes, str]:
-    """The text that the reviewer had to sign, and the signature namespace. A list always contains this request's line, even if the Approval leaves it out."""
+    """The text that the reviewer had to sign, and the signature namespace.
+
+    A list always contains this request's line, even if the Approval leaves it out.
+    """
     namespace = signature_namespace(approval.verdict, together=bool(approval.statements))
     if not approval.statements:
         return statement, namespace
@@ -216,7 +237,9 @@ def readable(line: str) -> PublicKey | None:
 
 
 def sponsors_now(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
-    """The sponsors, as of now, of every identity that the request names or that its username matches."""
+    """The sponsors, as of now, of every identity that the request names or that its username
+    matches.
+    """
     sponsors: set[str] = set()
     for name in request.requester.agents:
         if identity := snapshot.identities.get(name):
@@ -230,6 +253,9 @@ def sponsors_now(request: ChangeRequest, snapshot: Snapshot) -> frozenset[str]:
 
 
 def borrows_unregistered_login(requester: Requester, snapshot: Snapshot) -> bool:
-    """Whether an agent asks under its human's username, and no Reviewer has that. The account may be a signer's, as if that human asked."""
+    """Whether an agent asks under its human's username, and no Reviewer has that.
+
+    The account may be a signer's, as if that human asked.
+    """
     name = requester.username
     return name in requester.sponsors and not any(name in reviewer.usernames for reviewer in snapshot.reviewers.values())

@@ -27,7 +27,10 @@ _NO_KEY: Final = object()
 
 
 def of_environment(old: ProtectedEnvironment, new: ProtectedEnvironment, taken_over: Collection[str] = ()) -> tuple[str, ...]:
-    """What the change would weaken, one phrase each. `taken_over`: namespaces that it may exclude."""
+    """What the change would weaken, one phrase each.
+
+    `taken_over`: namespaces that it may exclude.
+    """
     excluded = [name for name in new.exclude if name not in old.exclude and name not in taken_over]
     freed = [str(was) for was in old.signed_accounts if not any(each.holds_like(was) for each in new.cloud_accounts)]
     rules = (
@@ -56,9 +59,11 @@ def of_environment(old: ProtectedEnvironment, new: ProtectedEnvironment, taken_o
 def taken_over(
     old: ProtectedEnvironment, new: ProtectedEnvironment, environments: Iterable[ProtectedEnvironment], namespaces: Mapping[str, Namespace]
 ) -> frozenset[str]:
-    """The namespaces that `new` excludes, and that another environment protects at least as well as `old` did.
+    """The namespaces that `new` excludes, and that another environment protects at least as well as
+    `old` did.
 
-    This only says what to tell people. It lets nothing through: two changes at once could each rely on the environment that the other one weakens.
+    This only says what to tell people. It lets nothing through: two changes at once could each rely
+    on the environment that the other one weakens.
     """
 
     def as_strict(other: ProtectedEnvironment) -> bool:
@@ -69,7 +74,8 @@ def taken_over(
 
     excluded = [namespaces[name] for name in new.exclude if name not in old.exclude and name in namespaces]
     others = tuple(filter(as_strict, environments)) if excluded else ()
-    # Every namespace has this label, but our view shows it only some time after the first environment that selects by it.
+    # Every namespace has this label, but our view shows it only some time after the first
+    # environment that selects by it.
     labels = {each.meta.name: {**each.labels, "kubernetes.io/metadata.name": each.meta.name} for each in excluded}
     return frozenset(name for name in labels if any(other.covers(name, labels[name]) for other in others))
 
@@ -88,7 +94,9 @@ def of_identity(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
 
 
 def of_reviewer(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
-    """What the change adds for signing, one phrase each: a person, a username, a key, a longer life of a key, a team."""
+    """What the change adds for signing, one phrase each: a person, a username, a key, a longer life
+    of a key, a team.
+    """
     if old is None:
         return ("a reviewer is registered",)
     lives = {material(key.public_key): key.not_after for key in old.keys}
@@ -108,7 +116,10 @@ def of_reviewer(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
 
 
 def adds_confirming_keys(old: Reviewer | None, new: Reviewer) -> bool:
-    """Whether a key is to let this person's own changes through. What a new username asks for, the old keys would confirm."""
+    """Whether a key is to let this person's own changes through.
+
+    What a new username asks for, the old keys would confirm.
+    """
     before = {material(key.public_key): key.not_after for key in old.confirming_keys} if old else {}
     return any(before.get(material(key.public_key), _NO_KEY) != key.not_after for key in new.confirming_keys) or (
         bool(new.confirming_keys) and old is not None and _adds(old.usernames, new.usernames)
@@ -116,7 +127,10 @@ def adds_confirming_keys(old: Reviewer | None, new: Reviewer) -> bool:
 
 
 def frees_a_sponsor(old: Reviewer | None, new: Reviewer, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
-    """Whether a person drops a username that an identity names as sponsor. Afterwards they could sign for that agent."""
+    """Whether a person drops a username that an identity names as sponsor.
+
+    Afterwards they could sign for that agent.
+    """
     if old is None or not new.keys:
         return ()
     gone, kept = old.known_as - new.known_as, {new.meta.name, *new.known_as}
@@ -160,13 +174,19 @@ def _name_covers(wide: Subject, narrow: Subject) -> bool:
 
 
 def _values_covered(wide: Iterable[str], narrow: Iterable[str]) -> bool:
-    """Whether the `wide` globs match every value that a `narrow` glob matches. Without narrow globs, any value may come, or none."""
+    """Whether the `wide` globs match every value that a `narrow` glob matches.
+
+    Without narrow globs, any value may come, or none.
+    """
     globs, values = tuple(wide), tuple(narrow)
     return bool(values) and all(any(_glob_covers(each, value) for each in globs) for value in values)
 
 
 def _glob_covers(wide: str, narrow: str) -> bool:
-    """Whether `wide` matches everything that `narrow` matches. In the text of `narrow`, `*` matches all characters, and `?` every character but a star."""
+    """Whether `wide` matches everything that `narrow` matches.
+
+    In the text of `narrow`, `*` matches all characters, and `?` every character but a star.
+    """
     return wide == narrow or bool(glob(wide, one="[^*]").fullmatch(narrow))
 
 
@@ -176,7 +196,9 @@ def material(public_key: str) -> str:
 
 
 def widens(old: Selector, new: Selector) -> bool:
-    """Whether everything that the old selector matches is surely matched by the new one: each new term follows from an old one."""
+    """Whether everything that the old selector matches is surely matched by the new one: each new
+    term follows from an old one.
+    """
     before = _terms(old)
     return all(any(_follows(term, known) for known in before) for term in _terms(new))
 

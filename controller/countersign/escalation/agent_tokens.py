@@ -1,9 +1,11 @@
 """Keeps reviewers from getting tokens of agents that somebody else runs.
 
-With such a token, a reviewer could send a request as the agent, and then sign for it alone (invariant 3).
+With such a token, a reviewer could send a request as the agent, and then sign for it alone
+(invariant 3).
 
-The policy for reviewers only matches requests by registered reviewers, in namespaces with accounts of agents. Kubelets and controllers, which ask for
-tokens all the time, never match. If there are too many names for an expression, the policy matches more requests, never fewer.
+The policy for reviewers only matches requests by registered reviewers, in namespaces with accounts
+of agents. Kubelets and controllers, which ask for tokens all the time, never match. If there are
+too many names for an expression, the policy matches more requests, never fewer.
 """
 
 from collections.abc import Iterator, Sequence
@@ -34,7 +36,8 @@ from countersign.resources.usernames import folded
 
 NAME: Final = "countersign-agent-tokens"
 _ACCOUNT: Final = Asker("variables.account.username", "variables.account.groups", "variables.account.extra")
-_WHO: Final = f"{USERNAME}.lowerAscii()"  # a reviewer is the same person in upper and lower case (resources/usernames.py)
+# A reviewer is the same person in upper and lower case (resources/usernames.py).
+_WHO: Final = f"{USERNAME}.lowerAscii()"
 _AROUND: Final = 10  # characters around one entry of a table
 _CREDENTIALS: Final = (Rule("", ["serviceaccounts/token"], ["CREATE"]), Rule("", ["secrets"], ["CREATE", "UPDATE"]))
 
@@ -86,7 +89,9 @@ def _account(namespace: str, name: str) -> str:
 
 
 def _sponsored(identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]) -> list[Json]:
-    """Variables that end in `sponsored`: the identities that the requester sponsors, under any of their usernames. Identities that do not fit are left out."""
+    """Variables that end in `sponsored`: the identities that the requester sponsors, under any of
+    their usernames. Identities that do not fit are left out.
+    """
     tables: list[dict[str, list[str]]] = [{}]
     letters = 0
     for username, identity in _sponsorships(identities, reviewers):

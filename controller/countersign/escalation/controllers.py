@@ -1,7 +1,8 @@
-"""Keeps everybody from running pods under the account of a built-in controller, since no guard applies to these accounts (invariant 9).
+"""Keeps everybody from running pods under the account of a built-in controller, since no guard
+applies to these accounts (invariant 9).
 
-A controller may create a pod from an object that an agent wrote, such as a StatefulSet's ControllerRevision.
-Then the controller is the requester.
+A controller may create a pod from an object that an agent wrote, such as a StatefulSet's
+ControllerRevision. Then the controller is the requester.
 """
 
 from collections.abc import Sequence

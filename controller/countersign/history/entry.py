@@ -1,7 +1,10 @@
-"""One kept change, and how it is stored (docs/undo.md, The store). Later versions must read this format.
+"""One kept change, and how it is stored (docs/undo.md, The store).
 
-An entry is a ConfigMap. Its annotation says who changed what, and its data has the body. A body that not every reader of ConfigMaps may see is
-`sealed`: it lies in a Secret of the same name. So the operator and people on call can list the history without the right to read Secrets.
+Later versions must read this format.
+
+An entry is a ConfigMap. Its annotation says who changed what, and its data has the body. A body
+that not every reader of ConfigMaps may see is `sealed`: it lies in a Secret of the same name. So
+the operator and people on call can list the history without the right to read Secrets.
 """
 
 import base64
@@ -18,7 +21,9 @@ from countersign.resources.names import GROUP, LABEL_HISTORY
 NAME: Final = "countersign-history"
 """Of the webhook configuration, of the ClusterRole that owns it, and of its binding."""
 FORMAT: Final = "1"
-"""The value of LABEL_HISTORY. Readers pass over other values, and over members that they do not know."""
+"""The value of LABEL_HISTORY. Readers pass over other values, and over members that they do not
+know.
+"""
 HEAD: Final = f"{GROUP}/change"
 """The annotation of an entry. On a sealed body, a label with the entry's name."""
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
@@ -27,7 +32,9 @@ LABEL_ASIDE: Final = f"{GROUP}/put-aside"
 """`undo --replace` sets it on an object, so that the history keeps what it replaces."""
 BODY: Final = "body.json.gz"
 REACH: Final = "reach"
-"""The ConfigMap, and its member, with the time of the newest entry that made room: by pool, then by agent."""
+"""The ConfigMap, and its member, with the time of the newest entry that made room: by pool, then by
+agent.
+"""
 
 CONTROLLERS: Final = (
     "system:kube-controller-manager",
@@ -83,7 +90,8 @@ class Entry(NamedTuple):
 
     `owners`: UIDs. `size`: of the packed body. `lost`: why there is no body, or "".
 
-    The body of a deletion is {"object": …}, of an update {"fields": […]} (history/fields.py), of a creation {"digest": …}.
+    The body of a deletion is {"object": …}, of an update {"fields": […]} (history/fields.py), of a
+    creation {"digest": …}.
     """
 
     name: str
@@ -127,7 +135,10 @@ class Entry(NamedTuple):
 
 
 def parse_entry(document: JsonObject) -> Entry | None:
-    """None for a ConfigMap that is no entry of this format. Entries share their texts, since the operator remembers all of them."""
+    """None for a ConfigMap that is no entry of this format.
+
+    Entries share their texts, since the operator remembers all of them.
+    """
     if text(document, "metadata", "labels", LABEL_HISTORY) != FORMAT:
         return None
     try:
@@ -171,7 +182,10 @@ def unpack(written: str) -> JsonObject | None:
 
 
 def name_of_creation(uid: str, username: str) -> str:
-    """The entry for what an agent created. By this name the webhook finds out whether an object is the agent's own."""
+    """The entry for what an agent created.
+
+    By this name the webhook finds out whether an object is the agent's own.
+    """
     from hashlib import sha256  # noqa: PLC0415  # the plugin starts faster without it
 
     return f"change-{sha256(canonical([uid, username]).encode()).hexdigest()[:12]}"

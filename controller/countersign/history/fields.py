@@ -1,7 +1,8 @@
 """The fields that an update changed, and how to take them back.
 
-A field is {"path": […], "old": VALUE, "became": DIGEST, "new": VALUE}. Without "old" the update added it, without "became" it removed it.
-"new" is only for people to read. A step of a path is a key, or {"name": NAME, "at": INDEX} in a list of named things, such as containers.
+A field is {"path": […], "old": VALUE, "became": DIGEST, "new": VALUE}. Without "old" the update
+added it, without "became" it removed it. "new" is only for people to read. A step of a path is a
+key, or {"name": NAME, "at": INDEX} in a list of named things, such as containers.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,8 +14,10 @@ from countersign.resources.names import GROUP, LABEL_ACCOUNTS
 
 APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _ABSENT: Final = object()
-_MAPS: Final = ("labels", "annotations", "data", "binaryData")  # the API server leaves them out while they are empty
-_SHOWN: Final = 8192  # characters of a new value: a large one must not leave the old one without room
+# The API server leaves them out while they are empty.
+_MAPS: Final = ("labels", "annotations", "data", "binaryData")
+# Characters of a new value: a large one must not leave the old one without room.
+_SHOWN: Final = 8192
 
 
 def is_our_mark(key: str) -> bool:
@@ -88,7 +91,10 @@ def is_as_before(document: JsonObject, field: JsonObject) -> bool:
 
 
 def take_back(document: Json, field: JsonObject) -> bool:
-    """Give the field its old value, in place. False if it no longer has the value that the update gave it."""
+    """Give the field its old value, in place.
+
+    False if it no longer has the value that the update gave it.
+    """
     if digest(_at(document, field["path"])) != text(field, "became"):
         return False
     *above, last = field["path"]

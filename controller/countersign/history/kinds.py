@@ -1,4 +1,6 @@
-"""What the history knows about kinds: which are not kept, which are sealed, and which do not come back."""
+"""What the history knows about kinds: which are not kept, which are sealed, and which do not come
+back.
+"""
 
 from collections.abc import Mapping
 from typing import Final

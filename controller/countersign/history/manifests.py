@@ -34,7 +34,8 @@ def manifest(place: Place, document: JsonObject) -> Json:
     if place.kind == "namespaces":
         made.pop("spec", None)
     elif place.kind == "secrets" and text(made, "type") == "kubernetes.io/service-account-token":
-        made.pop("data", None)  # the old token ended with its Secret, and Kubernetes writes a new one
+        # The old token ended with its Secret, and Kubernetes writes a new one.
+        made.pop("data", None)
     elif place.kind == "jobs.batch" and mapping(made, "spec", "template"):
         made["spec"]["suspend"] = True  # or it would run a second time
         if not made["spec"].get("manualSelector"):

@@ -1,6 +1,7 @@
 """What it takes to undo some changes, given the objects as they are now.
 
-The API server asks before it stores, and may ask twice. So a change counts only as far as the objects show that it was made.
+The API server asks before it stores, and may ask twice. So a change counts only as far as the
+objects show that it was made.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -46,7 +47,10 @@ WRITING: Final = (Action.BRING_BACK, Action.CHANGE_BACK, Action.REPLACE, Action.
 
 
 class Step(NamedTuple):
-    """`wanted`: the object as it was stored before the changes. `live`: as it is now. Each is empty if there is none."""
+    """`wanted`: the object as it was stored before the changes.
+
+    `live`: as it is now. Each is empty if there is none.
+    """
 
     action: Action
     place: Place
@@ -69,7 +73,10 @@ def by_object(changes: Iterable[Change]) -> list[list[Change]]:
 
 
 def stored(changes: Sequence[Change], live: JsonObject) -> list[Change]:
-    """Those changes of one name that were made. Of several requests about one version of an object, only the last can have passed."""
+    """Those changes of one name that were made.
+
+    Of several requests about one version of an object, only the last can have passed.
+    """
     found = []
     uids, deleted = {uid_of(live)}, set[str]()
     versions = {text(live, "metadata", "resourceVersion")}
@@ -94,7 +101,8 @@ def stored(changes: Sequence[Change], live: JsonObject) -> list[Change]:
 class _Rewind:
     """Takes changes back in memory, the latest first. `state`: empty while there is no object.
 
-    `is_new`: these changes made the live object. `is_untouched`: and nobody else has changed it since.
+    `is_new`: these changes made the live object. `is_untouched`: and nobody else has changed it
+    since.
     """
 
     def __init__(self, live: JsonObject) -> None:
@@ -122,7 +130,8 @@ class _Rewind:
                     taken += 1
                 else:
                     self._failed.add(in_words(field))
-        elif not (self.was_deleted and self.state):  # or else somebody else made it again in between, and theirs is newer
+        # Or else somebody else made it again in between, and theirs is newer.
+        elif not (self.was_deleted and self.state):
             self.state, self.lost, self.was_deleted = deepcopy(dict(mapping(change.body, "object"))), entry.lost, True
         return taken
 
@@ -133,7 +142,10 @@ class _Rewind:
 
 
 def step_for(changes: Sequence[Change], live: JsonObject, *, created: bool = False, replace: bool = False) -> Step:
-    """`changes`: of one name, the oldest first. `created`: also delete what they made. `replace`: also what somebody else has made in its place."""
+    """`changes`: of one name, the oldest first.
+
+    `created`: also delete what they made. `replace`: also what somebody else has made in its place.
+    """
     place, made, rewind = changes[-1].entry.place, stored(changes, live), _Rewind(live)
     for change in reversed(made):
         rewind.back(change)
@@ -156,7 +168,9 @@ def step_for(changes: Sequence[Change], live: JsonObject, *, created: bool = Fal
 
 
 def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
-    """Whether the old fields would have a controller delete claims, a disk, or the object itself."""
+    """Whether the old fields would have a controller delete claims, a disk, or the object
+    itself.
+    """
     was, now = mapping(wanted, "spec"), mapping(live, "spec")
     shrinks = text(was, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete" and was.get("replicas", 1) < now.get(
         "replicas", 1
@@ -194,7 +208,8 @@ def _after_deletion(place: Place, rewind: _Rewind, live: JsonObject, *, replace:
         substance(live) or mapping(live, "metadata", "annotations")
     )
     is_agents = rewind.is_untouched and place.kind not in (*_HOLD_MORE, "jobs.batch")
-    is_kept_aside = replace and place.namespace not in ("", "kube-system")  # no webhook may hold up writes there (docs/clusters.md)
+    # No webhook may hold up writes there (docs/clusters.md).
+    is_kept_aside = replace and place.namespace not in ("", "kube-system")
     return Action.REPLACE if is_kept_aside or is_bare or is_agents else Action.DIFFERS, fields
 
 
@@ -217,7 +232,10 @@ def _differences(wanted: JsonObject, live: JsonObject) -> str:
 
 
 def plan(changes: Iterable[Change], live: Mapping[Place, JsonObject | None], *, created: bool = False, replace: bool = False) -> list[Step]:
-    """A step for each name, the latest first. `live`: None for an object that this person may not read."""
+    """A step for each name, the latest first.
+
+    `live`: None for an object that this person may not read.
+    """
     steps = []
     for some in sorted(by_object(changes), key=lambda each: each[-1].entry.at, reverse=True):
         place = some[-1].entry.place
@@ -230,7 +248,9 @@ def plan(changes: Iterable[Change], live: Mapping[Place, JsonObject | None], *, 
 
 
 def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
-    """Each change of a step that was made, and whether people can undo it, together with the later ones."""
+    """Each change of a step that was made, and whether people can undo it, together with the later
+    ones.
+    """
     if step.note == _UNREADABLE:
         yield from ((each, f"no: {_UNREADABLE}") for each in step.changes)
         return

@@ -1,6 +1,7 @@
 """Which entries make room when the store is full.
 
-The store has three pools, and none takes room from another. In a full pool, the agent or the signed deletion that takes the most gives way.
+The store has three pools, and none takes room from another. In a full pool, the agent or the signed
+deletion that takes the most gives way.
 """
 
 from collections import defaultdict
@@ -24,9 +25,11 @@ def pool_of(entry: Entry, record: str) -> str:
 
 
 def giving_way(entries: Iterable[tuple[Entry, str]], size: int) -> Iterator[tuple[Entry, str]]:
-    """`entries`: each with the record of its signed deletion, or "". Yields entries with their pools.
+    """`entries`: each with the record of its signed deletion, or "". Yields entries with their
+    pools.
 
-    Large entries go before small ones, then the oldest first. So Helm's old releases do not push out a deleted key.
+    Large entries go before small ones, then the oldest first. So Helm's old releases do not push
+    out a deleted key.
     """
     pools: defaultdict[str, defaultdict[str, list[Entry]]] = defaultdict(lambda: defaultdict(list))
     for entry, record in entries:

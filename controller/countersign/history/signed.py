@@ -11,7 +11,8 @@ from countersign.kube.times import parse_time
 class Signed(NamedTuple):
     """The member `history` of a record. `uids`: of the target, and of the namespaces that it owns.
 
-    `since`: when somebody asked. `usable`: when the last deletion that the signatures allow has begun. `unused`: the target was still there then.
+    `since`: when somebody asked. `usable`: when the last deletion that the signatures allow has
+    begun. `unused`: the target was still there then.
     """
 
     uids: frozenset[str]

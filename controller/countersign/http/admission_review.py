@@ -1,6 +1,8 @@
-"""AdmissionReview v1 ⇄ domain: the bytes that the API server sends, and those that it gets back (admission.k8s.io/v1).
+"""AdmissionReview v1 ⇄ domain: the bytes that the API server sends, and those that it gets back
+(admission.k8s.io/v1).
 
-Identity fields have no defaults: a review without a username is refused, never read as an empty user.
+Identity fields have no defaults: a review without a username is refused, never read as an empty
+user.
 """
 
 import re
@@ -16,9 +18,12 @@ from countersign.kube.document import Number
 from countersign.kube.errors import CountersignError
 
 MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
-"""Two objects of 3 MB, which is the API server's limit for a request, and 1 MB for the rest of the review. An escape counts as one character."""
+"""Two objects of 3 MB, which is the API server's limit for a request, and 1 MB for the rest of the
+review. An escape counts as one character.
+"""
 
-# If all warnings together have more than 4096 runes, the API server cuts each to 256 (apiserver pkg/endpoints/filters/warning.go).
+# If all warnings together have more than 4096 runes, the API server cuts each to 256 (apiserver
+# pkg/endpoints/filters/warning.go).
 MAX_WARNING: Final = 256
 MAX_WARNINGS: Final = 4096
 
@@ -34,7 +39,8 @@ class ReviewRefused(CountersignError):
         self.status = status
 
 
-# People can sign for names of at most 512 characters. The limit is higher, but still keeps forged reviews from filling the decision log.
+# People can sign for names of at most 512 characters. The limit is higher, but still keeps forged
+# reviews from filling the decision log.
 _NonEmpty = Annotated[str, msgspec.Meta(min_length=1, max_length=4096)]
 _Text = Annotated[str, msgspec.Meta(max_length=4096)]
 _Uid = Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
@@ -75,18 +81,25 @@ class _Review(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
-    """The fields that identify a review. If the body is something else, the error message names them."""
+    """The fields that identify a review.
+
+    If the body is something else, the error message names them.
+    """
 
     api_version: str = ""
     kind: str = ""
 
 
-_REVIEW: Final = msgspec.json.Decoder(_Review, float_hook=Number)  # numbers remember how they were written, as in `document.parse`
+# Numbers remember how they were written, as in `document.parse`.
+_REVIEW: Final = msgspec.json.Decoder(_Review, float_hook=Number)
 _ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
 
 
 def decode(body: bytes) -> Request:
-    """Read one AdmissionReview. Raises ReviewRefused with a sentence that names the field and the remedy."""
+    """Read one AdmissionReview.
+
+    Raises ReviewRefused with a sentence that names the field and the remedy.
+    """
     try:
         check_text(body)
         review = _REVIEW.decode(body)
@@ -117,7 +130,9 @@ def decode(body: bytes) -> Request:
 
 
 def check_text(body: bytes) -> None:
-    """Raises ValueError if the body is not UTF-8. The decoder does not look at members that nobody reads."""
+    """Raises ValueError if the body is not UTF-8. The decoder does not look at members that nobody
+    reads.
+    """
     if not body.isascii():
         body.decode()
 
@@ -179,8 +194,8 @@ _ENCODER: Final = msgspec.json.Encoder()
 _AUDIT_KEY: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]+")
 
-# Some tools take these words in an error for "deleted" or "created". Names that people choose may contain them, and so may
-# an error of the API server about another object.
+# Some tools take these words in an error for "deleted" or "created". Names that people choose may
+# contain them, and so may an error of the API server about another object.
 _MISTAKABLE: Final = {
     "found": (re.compile(r"not\s+found", re.IGNORECASE), "missing"),
     "exists": (re.compile(r"already\s+exists", re.IGNORECASE), "is there"),
@@ -203,7 +218,8 @@ _REASONS: Final = {
 def encode(uid: str, answer: Answer) -> bytes:
     """The AdmissionReview that carries an answer to the review `uid`.
 
-    Raises ValueError for an audit key that the API server would drop without a word (apiserver pkg/admission/attributes.go).
+    Raises ValueError for an audit key that the API server would drop without a word (apiserver
+    pkg/admission/attributes.go).
     """
     for key in answer.audit:
         if not _AUDIT_KEY.fullmatch(key):
@@ -222,7 +238,8 @@ def encode(uid: str, answer: Answer) -> bytes:
 
 
 def _status(answer: Answer) -> _Status:
-    # For the reason Invalid, kubectl shows the message only if there are no causes (cmd/util/helpers.go).
+    # For the reason Invalid, kubectl shows the message only if there are no causes
+    # (cmd/util/helpers.go).
     invalid = answer.code == HTTPStatus.UNPROCESSABLE_ENTITY
     causes = [] if invalid else [_Cause(reason, message) for reason, message in answer.causes]
     return _Status(
@@ -235,7 +252,8 @@ def _status(answer: Answer) -> _Status:
 
 
 def _unmistakable(text: str) -> str:
-    folded = text.casefold()  # a search for one word is a hundred times faster than these expressions
+    # A search for one word is a hundred times faster than these expressions.
+    folded = text.casefold()
     for last, (words, others) in _MISTAKABLE.items():
         if last in folded:
             text = words.sub(others, text)

@@ -8,12 +8,19 @@ _PIECE: Final = 65_536
 
 
 def text_size(piece: bytes) -> int:
-    """The length, with each escape counted as one character. The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the object."""
+    """The length, with each escape counted as one character.
+
+    The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
+    object.
+    """
     return len(piece) - 5 * piece.count(b"\\u00")
 
 
 def parsed_size(body: bytes) -> int:
-    """The memory for the objects and lists in a body. The fast count includes brackets in strings; if it is high, the exact count leaves them out."""
+    """The memory for the objects and lists in a body.
+
+    The fast count includes brackets in strings; if it is high, the exact count leaves them out.
+    """
     opened = _opened(body)
     return _CONTAINER * (opened if opened <= _FEW else _opened_outside_strings(body))
 

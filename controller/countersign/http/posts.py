@@ -1,4 +1,6 @@
-"""The endpoints that the API server calls, in raw ASGI. With the framework's routes, an answer would take several times as long."""
+"""The endpoints that the API server calls, in raw ASGI. With the framework's routes, an answer
+would take several times as long.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
@@ -13,7 +15,10 @@ from countersign.http.server import Connection
 from countersign.resources.names import MANUAL
 
 MAX_BODIES_BYTES: Final = 128 * 1024 * 1024
-"""The most memory for all bodies that arrive or are being answered. With more, only bodies up to _SMALL are answered."""
+"""The most memory for all bodies that arrive or are being answered.
+
+With more, only bodies up to _SMALL are answered.
+"""
 
 _SMALL: Final = 128 * 1024
 
@@ -40,9 +45,11 @@ class Counters(Protocol):
 
 
 class Posts:
-    """Answers requests at its `paths` and below them, and passes all other requests to the application. A path may have no counters.
+    """Answers requests at its `paths` and below them, and passes all other requests to the
+    application. A path may have no counters.
 
-    `callers`: the client must show a certificate with one of these common names; empty: every client may ask.
+    `callers`: the client must show a certificate with one of these common names; empty: every
+    client may ask.
     `seconds`: the most time to receive and answer a body.
     """
 
@@ -80,7 +87,8 @@ class Posts:
             message = (
                 f"Countersign only accepts reviews from the API server, and this connection shows {shown} ({MANUAL}webhook-hardening.md)."
             )
-            raise ReviewRefused(message, HTTPStatus.FORBIDDEN)  # not 401: the API server does not pass its text on
+            # Not 401: the API server does not pass its text on.
+            raise ReviewRefused(message, HTTPStatus.FORBIDDEN)
         taken = 0
 
         def take(size: int) -> None:
@@ -106,7 +114,8 @@ class Posts:
     async def _read(self, connection: Connection, receive: Receive, take: Callable[[int], None]) -> bytes:
         pieces, size = [], 0
         while True:
-            message = await receive()  # if the client has disconnected, the body ends here, and is no valid JSON
+            # If the client has disconnected, the body ends here, and is no valid JSON.
+            message = await receive()
             connection.heard()
             pieces.append(message.get("body", b""))
             take(2 * len(pieces[-1]))  # once for the pieces, once for the joined body

@@ -1,7 +1,9 @@
-"""The HTTP server of the webhook and of the page: uvicorn, plus the limits that it has no settings for.
+"""The HTTP server of the webhook and of the page: uvicorn, plus the limits that it has no settings
+for.
 
-uvicorn waits forever for an incomplete request, takes headers of any size and any number of connections, does not tell whose
-certificate a client has, and closes its port at the first SIGTERM. `Connection` only overrides methods of asyncio.Protocol.
+uvicorn waits forever for an incomplete request, takes headers of any size and any number of
+connections, does not tell whose certificate a client has, and closes its port at the first SIGTERM.
+`Connection` only overrides methods of asyncio.Protocol.
 """
 
 import asyncio
@@ -20,7 +22,9 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 IDLE: Final = 120
-"""Seconds. The API server keeps an idle connection for 90 s, and never repeats a POST that found it closed."""
+"""Seconds. The API server keeps an idle connection for 90 s, and never repeats a POST that found it
+closed.
+"""
 
 CONNECTIONS: Final = 500
 BACKLOG: Final = 128  # with CONNECTIONS below 1024, the usual limit of open files
@@ -29,13 +33,16 @@ FINISH: Final = 9
 """Seconds for the last answers after the drain: as long as one may take."""
 
 UNREAD: Final = 128 * 1024
-"""The most bytes that the application has not read yet. uvicorn stops reading a body at half of this, so more bytes are very long headers, or follow an answer."""
+"""The most bytes that the application has not read yet. uvicorn stops reading a body at half of
+this, so more bytes are very long headers, or follow an answer.
+"""
 
 
 class Server(uvicorn.Server):
     """After SIGTERM, the server still answers for `drain` seconds.
 
-    It closes connections without a request for `idle` seconds. With more than `most` connections, it closes the one that has been idle for longest.
+    It closes connections without a request for `idle` seconds. With more than `most` connections,
+    it closes the one that has been idle for longest.
     """
 
     def __init__(
@@ -65,7 +72,10 @@ class Server(uvicorn.Server):
 
 
 class Arrival(asyncio.Protocol):
-    """A connection before its TLS handshake. We do the handshake here, so that stalled clients count towards the limit."""
+    """A connection before its TLS handshake.
+
+    We do the handshake here, so that stalled clients count towards the limit.
+    """
 
     def __init__(self, web: Server, **kwargs: Any) -> None:
         self._connection = Connection(web, **kwargs)
@@ -76,7 +86,10 @@ class Arrival(asyncio.Protocol):
 
 
 class Connection(HttpToolsProtocol):
-    """The application finds this object in the state of a request's scope. It must call `heard` each time it has read something."""
+    """The application finds this object in the state of a request's scope.
+
+    It must call `heard` each time it has read something.
+    """
 
     def __init__(self, web: Server, *, app_state: dict[str, Any], **kwargs: Any) -> None:
         super().__init__(app_state={**app_state, "connection": self}, **kwargs)
@@ -143,7 +156,9 @@ class Connection(HttpToolsProtocol):
 
 
 def common_name(certificate: Mapping[str, Any] | None) -> str:
-    """The common name in a verified certificate, as `getpeercert` returns it; "" without a certificate, or if it has several common names."""
+    """The common name in a verified certificate, as `getpeercert` returns it; "" without a
+    certificate, or if it has several common names.
+    """
     subject = (certificate or {}).get("subject", ())
     names = [value for part in subject for kind, value in part if kind == "commonName"]
     return names[0] if len(names) == 1 else ""

@@ -1,4 +1,7 @@
-"""The Kubernetes API and the clock as Protocols, and the API's errors. Real and fake implementations pass one contract suite."""
+"""The Kubernetes API and the clock as Protocols, and the API's errors.
+
+Real and fake implementations pass one contract suite.
+"""
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from datetime import datetime
@@ -44,7 +47,10 @@ class Part(NamedTuple):
 
 
 class Api(Protocol):
-    """The Kubernetes API in its own JSON. `path` begins with /api or /apis; `timeout` is seconds. Raises ApiError and its kin."""
+    """The Kubernetes API in its own JSON. `path` begins with /api or /apis; `timeout` is seconds.
+
+    Raises ApiError and its kin.
+    """
 
     async def get(
         self, path: str, *, query: Mapping[str, str] | None = None, accept: str = "application/json", timeout: float = 10
@@ -53,10 +59,13 @@ class Api(Protocol):
     def parts(
         self, path: str, *, accept: str = "application/json", timeout: float = 10, cached: bool = False
     ) -> AsyncGenerator[Part, None]:
-        """A whole collection in parts. Each part fits into the memory of a small pod, however large the objects are.
+        """A whole collection in parts.
 
-        `timeout` is for each part. `cached`: read from the API server's cache, which answers at once and is as fresh as a watch. Raises ApiError,
-        and another CountersignError if the answer is no list.
+        Each part fits into the memory of a small pod, however large the objects are.
+
+        `timeout` is for each part. `cached`: read from the API server's cache, which answers at
+        once and is as fresh as a watch. Raises ApiError, and another CountersignError if the answer
+        is no list.
         """
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject: ...
@@ -72,4 +81,7 @@ class Api(Protocol):
     def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"
     ) -> AsyncGenerator[JsonObject, None]:
-        """Events ({"type", "object"}) with bookmarks, ended by the server after `seconds`. Raises GoneError when it must start over."""
+        """Events ({"type", "object"}) with bookmarks, ended by the server after `seconds`.
+
+        Raises GoneError when it must start over.
+        """

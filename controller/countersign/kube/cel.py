@@ -1,4 +1,7 @@
-"""Builds CEL, the expression language of Kubernetes admission. Text from people only ever ends up in string literals."""
+"""Builds CEL, the expression language of Kubernetes admission.
+
+Text from people only ever ends up in string literals.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -14,7 +17,10 @@ _SHORT: Final = {"\n": "\\n", "\t": "\\t"}
 
 
 def literal(value: str) -> str:
-    """A CEL string literal of any text. Raises ValueError for a lone surrogate, which is no text."""
+    """A CEL string literal of any text.
+
+    Raises ValueError for a lone surrogate, which is no text.
+    """
     return '"' + "".join(char if char in _PLAIN else _escaped(char) for char in value) + '"'
 
 
@@ -33,7 +39,9 @@ def literals(values: Iterable[str]) -> str:
 
 
 def table(rows: Mapping[str, Iterable[str]]) -> str:
-    """CEL for `looked_up`: a text with a line for each key and its values. None of them has tabs or line breaks.
+    """CEL for `looked_up`: a text with a line for each key and its values.
+
+    None of them has tabs or line breaks.
 
     The API server compiles one long literal ten times faster than a thousand short ones.
     """
@@ -47,7 +55,9 @@ def looked_up(table: str, key: str, otherwise: str = "[]") -> str:
 
 
 def constant(value: Any) -> str:
-    """A JSON value as CEL. The values of a map are `dyn`: the API server's CEL takes no map of values of several types."""
+    """A JSON value as CEL. The values of a map are `dyn`: the API server's CEL takes no map of
+    values of several types.
+    """
     match value:
         case bool():
             return TRUE if value else FALSE

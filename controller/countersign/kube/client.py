@@ -1,7 +1,8 @@
 """The Kubernetes API in its own JSON, over the asyncio client of the `kubernetes` package.
 
 We use its transport only. Its models reject unknown fields, which a newer API server may send
-(https://github.com/kubernetes-client/python/pull/2631). And digests need numbers exactly as received.
+(https://github.com/kubernetes-client/python/pull/2631). And digests need numbers exactly as
+received.
 """
 
 import asyncio
@@ -25,18 +26,25 @@ from countersign.kube.trust import with_older_authorities
 MOST_OBJECTS: Final = 250
 """The most objects in one part of a list."""
 
-_MOST_BYTES: Final = 2_000_000  # bytes in one part, if it holds more than one object. Parsed JSON takes twelve times as much memory
+# Bytes in one part, if it holds more than one object. Parsed JSON takes twelve times as much
+# memory.
+_MOST_BYTES: Final = 2_000_000
 _CACHED: Final = {"resourceVersion": "1", "resourceVersionMatch": "NotOlderThan"}
-"""Without these parameters, the API server waits until its cache has all earlier writes. It asks etcd for that at most every 100 ms
-(apiserver pkg/storage/cacher/progress)."""
+"""Without these parameters, the API server waits until its cache has all earlier writes. It asks
+etcd for that at most every 100 ms (apiserver pkg/storage/cacher/progress).
+"""
 
 _TOKEN_AGE: Final = 10.0  # seconds; the kubelet renews a token long before it expires
 _NOT_FOUND, _CONFLICT, _GONE = 404, 409, 410
 _BUSY: Final = frozenset({429, 503})
 _BROKEN: Final = (aiohttp.ClientError, HttpProcessingError, OSError)
-"""All errors that aiohttp raises for a connection or an answer. TimeoutError and SSLError are OSErrors."""
+"""All errors that aiohttp raises for a connection or an answer.
 
-# Every read has our own timeout. aiohttp loses its timeouts after an answer that it cannot parse, and the read would never end.
+TimeoutError and SSLError are OSErrors.
+"""
+
+# Every read has our own timeout. aiohttp loses its timeouts after an answer that it cannot parse,
+# and the read would never end.
 _CONNECT: Final = aiohttp.ClientTimeout(total=None, sock_connect=10)
 _ERRORS: Final[Mapping[int, type[ApiError]]] = {_NOT_FOUND: NotFoundError, _CONFLICT: ConflictError, _GONE: GoneError}
 
@@ -59,7 +67,8 @@ class KubernetesApi:
     def __init__(self, *, server: str, ca_file: Path, token_file: Path, user_agent: str, clock: Clock | None = None) -> None:
         configuration = Configuration(host=server, ssl_ca_cert=str(ca_file))
         configuration.retries = None
-        # By default, the client uses HTTPS_PROXY and ~/.netrc. We turn that off, so that no proxy is between us and the API server.
+        # By default, the client uses HTTPS_PROXY and ~/.netrc. We turn that off, so that no proxy
+        # is between us and the API server.
         configuration.client_session_kwargs = {"trust_env": False}
         self._rest = RESTClientObject(configuration)
         with_older_authorities(self._rest.ssl_context)
@@ -70,7 +79,9 @@ class KubernetesApi:
         self._user_agent = user_agent
         self._clock = clock
         self.clock_ahead = timedelta()
-        """The difference between our clock and the API server's, from the Date header of its last answer (whole seconds)."""
+        """The difference between our clock and the API server's, from the Date header of its last
+        answer (whole seconds).
+        """
 
     async def close(self) -> None:
         await self._rest.close()
@@ -83,7 +94,9 @@ class KubernetesApi:
     async def parts(
         self, path: str, *, accept: str = "application/json", timeout: float = 10, cached: bool = False
     ) -> AsyncGenerator[Part, None]:
-        """API concepts, "Retrieving large results sets in chunks". A part that is too large is requested again in smaller ones."""
+        """API concepts, "Retrieving large results sets in chunks". A part that is too large is
+        requested again in smaller ones.
+        """
         limit, rest = MOST_OBJECTS, _CACHED if cached else {}
         while True:
             try:
@@ -152,7 +165,9 @@ class KubernetesApi:
             raise ApiError(0, f"{method} {path}: no answer from the API server ({error!r}).") from error
 
     async def _send(self, method: str, path: str, *, timeout: float, **parts: Any) -> aiohttp.ClientResponse:
-        """If the API server is busy and says when to come back, ask once more, unless `timeout` ends before."""
+        """If the API server is busy and says when to come back, ask once more, unless `timeout`
+        ends before.
+        """
         now = asyncio.get_running_loop().time
         ends = now() + timeout
         try:
@@ -176,7 +191,8 @@ class KubernetesApi:
     ) -> aiohttp.ClientResponse:
         headers = {
             "Accept": accept,
-            "Accept-Encoding": "identity",  # a small compressed answer could unpack to more than fits into memory
+            # A small compressed answer could unpack to more than fits into memory.
+            "Accept-Encoding": "identity",
             "Authorization": f"Bearer {await self._fresh_token()}",
             "Content-Type": content_type,
             "User-Agent": self._user_agent,
@@ -220,7 +236,9 @@ class KubernetesApi:
 
 
 async def _lines(response: aiohttp.ClientResponse, timeout: float) -> AsyncGenerator[bytearray, None]:
-    """The lines of an answer, with any length. aiohttp only reads lines up to 4 MiB, and the event of a large Role is longer. `timeout`: for each read."""
+    """The lines of an answer, with any length. aiohttp only reads lines up to 4 MiB, and the event
+    of a large Role is longer. `timeout`: for each read.
+    """
     line = bytearray()
     while True:
         async with asyncio.timeout(timeout):
@@ -262,7 +280,10 @@ def _parse(raw: bytes | bytearray) -> JsonObject:
 
 
 def _refused(status: int, body: bytes) -> ApiError:
-    """The error for an HTTP status and its body. A 404 from a proxy does not mean that an object is absent."""
+    """The error for an HTTP status and its body.
+
+    A 404 from a proxy does not mean that an object is absent.
+    """
     try:
         answer = _parse(body)
     except ApiError:

@@ -16,7 +16,10 @@ class SystemClock:
 
 
 class ServerClock:
-    """The API server's time, derived from its last answer. It dates what people sign, and decides whether a certificate is valid."""
+    """The API server's time, derived from its last answer.
+
+    It dates what people sign, and decides whether a certificate is valid.
+    """
 
     def __init__(self, clock: Clock, ahead: Callable[[], timedelta]) -> None:
         """`ahead`: how far `clock` is ahead of it."""

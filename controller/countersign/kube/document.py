@@ -29,7 +29,8 @@ class Number(float):
 def parse(raw: bytes | bytearray | str) -> Any:
     """Read JSON so that `canonical` can write every number back as it was received.
 
-    Raises ValueError for anything that is not JSON (RecursionError for absurd nesting is turned into one).
+    Raises ValueError for anything that is not JSON (RecursionError for absurd nesting is turned
+    into one).
     """
     try:
         return json.loads(raw, parse_float=Number, parse_constant=_no_constant)
@@ -40,7 +41,8 @@ def parse(raw: bytes | bytearray | str) -> Any:
 def canonical(value: Any) -> str:
     """Canonical JSON of a value made of dict, list, str, int, float, bool and None.
 
-    The most common types come first, for speed: a decision about a large object spends most of its time here.
+    The most common types come first, for speed: a decision about a large object spends most of its
+    time here.
     """
     kind = type(value)
     if kind is str:

@@ -1,6 +1,7 @@
 """Durations as people write them in our resources and settings: `90s`, `1h30m`, `24h`, `7d`.
 
-Go's notation, as in Kubernetes manifests, plus days, without fractions. The length is limited, so that adding one to a date cannot overflow.
+Go's notation, as in Kubernetes manifests, plus days, without fractions. The length is limited, so
+that adding one to a date cannot overflow.
 """
 
 import re
@@ -23,7 +24,10 @@ def parse_duration(text: str) -> timedelta:
 
 
 def render_duration(duration: timedelta) -> str:
-    """The shortest notation; a fraction of a second is dropped. Raises ValueError for a negative duration."""
+    """The shortest notation; a fraction of a second is dropped.
+
+    Raises ValueError for a negative duration.
+    """
     rest = int(duration.total_seconds())
     if rest < 0:
         raise ValueError(f"a duration cannot be negative: {duration}")

@@ -10,4 +10,6 @@ class UnableError(CountersignError):
 
 
 class WireError(CountersignError):
-    """An object is not of its kind's shape: `str()` names the object, the field and what to write instead."""
+    """An object is not of its kind's shape: `str()` names the object, the field and what to write
+    instead.
+    """

@@ -1,4 +1,7 @@
-"""Reads a list from the API server. An answer that is no list must raise, since an empty list would allow requests."""
+"""Reads a list from the API server.
+
+An answer that is no list must raise, since an empty list would allow requests.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -7,7 +10,10 @@ from countersign.kube.errors import WireError
 
 
 def listed(page: JsonObject) -> Sequence[JsonObject]:
-    """The items of a whole list. Raises WireError for an answer that is none, or only a part of one."""
+    """The items of a whole list.
+
+    Raises WireError for an answer that is none, or only a part of one.
+    """
     items, rest = part_of_list(page)
     if rest:
         raise WireError("the API server answered with a part of a list")
@@ -15,7 +21,9 @@ def listed(page: JsonObject) -> Sequence[JsonObject]:
 
 
 def part_of_list(page: JsonObject) -> tuple[Sequence[JsonObject], str]:
-    """The items of a list that was asked for in parts, and what to ask for the next part with: "" after the last. Raises WireError."""
+    """The items of a list that was asked for in parts, and what to ask for the next part with: ""
+    after the last. Raises WireError.
+    """
     if not text(page, "kind").endswith("List") or not text(page, "metadata", "resourceVersion"):
         raise WireError(f"the API server answered with no list ({text(page, 'kind') or 'no kind'}); is there a proxy in between?")
     rest = mapping(page, "metadata").get("continue") or ""

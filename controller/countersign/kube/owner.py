@@ -1,21 +1,30 @@
-"""The chart's ClusterRole owns everything that the operator creates. Uninstalling deletes it, and the garbage collector the rest."""
+"""The chart's ClusterRole owns everything that the operator creates.
+
+Uninstalling deletes it, and the garbage collector the rest.
+"""
 
 from typing import Final, Protocol
 
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import Json, JsonObject, text
 
-OWNER: Final = "countersign-operator"  # the chart's ClusterRole whose deletion takes every guard with it
+# The chart's ClusterRole whose deletion takes every guard with it.
+OWNER: Final = "countersign-operator"
 
 
 def owner_reference(uid: str) -> Json:
-    """The reference to the chart's ClusterRole. When the chart is uninstalled, the garbage collector deletes all objects with this reference."""
+    """The reference to the chart's ClusterRole.
+
+    When the chart is uninstalled, the garbage collector deletes all objects with this reference.
+    """
     return {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "name": OWNER, "uid": uid}
 
 
 class Owner(Protocol):
     async def references(self) -> list[JsonObject]:
-        """The ownerReferences for objects of the operator; empty while Countersign is being uninstalled. Raises ApiError."""
+        """The ownerReferences for objects of the operator; empty while Countersign is being
+        uninstalled. Raises ApiError.
+        """
 
 
 _PATH = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER}"
@@ -26,7 +35,10 @@ class ChartRole:
         self._api = api
 
     async def references(self) -> list[JsonObject]:
-        """The ownerReferences for our objects; empty when the ClusterRole is gone. Raises ApiError."""
+        """The ownerReferences for our objects; empty when the ClusterRole is gone.
+
+        Raises ApiError.
+        """
         try:
             role = await self._api.get(_PATH)
         except NotFoundError:

@@ -1,4 +1,6 @@
-"""Conditions on a request that are written once: the API server evaluates them in CEL, and the webhook in Python."""
+"""Conditions on a request that are written once: the API server evaluates them in CEL, and the
+webhook in Python.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -55,7 +57,10 @@ class Term:
         return Term(f"{self.cel}.split({literal(separator)})[0]", lambda scope: self.of(scope).partition(separator)[0])
 
     def exists(self, name: str, test: Callable[["Term"], "Term"]) -> "Term":
-        """Whether an item of a list, or a key of a map, passes the test. `name` must differ from the names around it."""
+        """Whether an item of a list, or a key of a map, passes the test.
+
+        `name` must differ from the names around it.
+        """
         inner = test(named(name))
         return Term(
             f"{self.cel}.exists({name}, {inner.cel})", lambda scope: any(inner.of({**scope, name: each}) for each in self.of(scope))

@@ -1,4 +1,6 @@
-"""Times on the wire: RFC 3339, whole seconds, UTC (`2026-11-22T21:00:00Z`), as the API server writes creationTimestamp."""
+"""Times on the wire: RFC 3339, whole seconds, UTC (`2026-11-22T21:00:00Z`), as the API server
+writes creationTimestamp.
+"""
 
 import re
 from datetime import UTC, datetime
@@ -9,13 +11,18 @@ PATTERN: Final = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
 EXAMPLE: Final = "such as 2027-11-01T00:00:00Z"
 
 MOST: Final = 64
-"""The most characters. It leaves room for wrong notations, so that people read a better error than "too long"."""
+"""The most characters.
+
+It leaves room for wrong notations, so that people read a better error than "too long".
+"""
 
 _WHOLE: Final = re.compile(PATTERN.removesuffix("$") + r"\Z", re.ASCII)
 
 
 def parse_time(text: str) -> datetime:
-    """Raises ValueError with a sentence for every other text, also for a date that does not exist."""
+    """Raises ValueError with a sentence for every other text, also for a date that does not
+    exist.
+    """
     if not _WHOLE.match(text):
         raise ValueError(f"{text!r} is not a time in UTC; write it like 2026-11-22T21:00:00Z")
     try:

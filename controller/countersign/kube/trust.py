@@ -4,7 +4,9 @@ import ssl
 
 
 def with_older_authorities(context: ssl.SSLContext) -> ssl.SSLContext:
-    """The same context, which now also accepts authorities without key identifiers. Python 3.13 and newer require these, but older clusters lack them.
+    """The same context, which now also accepts authorities without key identifiers.
+
+    Python 3.13 and newer require these, but older clusters lack them.
 
     https://github.com/kubernetes-client/python/issues/2394
     """

@@ -1,9 +1,12 @@
-"""Updates our CRDs to the version in this image, since Helm never upgrades CRDs. Only the leading operator does it.
+"""Updates our CRDs to the version in this image, since Helm never upgrades CRDs.
 
-Helm 4 applies the CRDs at each installation, and fails if it changes a field that somebody else owns. CRDs stay after an uninstallation, so the
-operator gives up its ownership of all fields.
+Only the leading operator does it.
 
-After a rollback, the operator replaces newer CRDs by older ones. A second API version will need the first one's schema, or old clients lose fields.
+Helm 4 applies the CRDs at each installation, and fails if it changes a field that somebody else
+owns. CRDs stay after an uninstallation, so the operator gives up its ownership of all fields.
+
+After a rollback, the operator replaces newer CRDs by older ones. A second API version will need the
+first one's schema, or old clients lose fields.
 """
 
 import logging
@@ -36,7 +39,9 @@ class PackagedDefinitions:
             self._agreed_until = now + _GOOD_FOR
 
     async def _bring(self, wanted: dict[str, Any]) -> bool:
-        """Update one CRD. False if the caller must check it again, since somebody else wrote it at the same time."""
+        """Update one CRD. False if the caller must check it again, since somebody else wrote it at
+        the same time.
+        """
         name = str(wanted["metadata"]["name"])
         try:
             live = await self._api.get(f"{_COLLECTION}/{name}")
@@ -58,7 +63,10 @@ class PackagedDefinitions:
         return False
 
     async def _disown(self, live: JsonObject) -> bool:
-        """Remove owners of fields that came from updates, since Helm would fail for them. False if the caller must check the CRD again."""
+        """Remove owners of fields that came from updates, since Helm would fail for them.
+
+        False if the caller must check the CRD again.
+        """
         owners = items(live, "metadata", "managedFields")
         kept = [owner for owner in owners if text(owner, "operation") == "Apply" or text(owner, "subresource")]
         if len(kept) == len(owners):

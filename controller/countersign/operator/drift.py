@@ -1,7 +1,7 @@
 """Reports every loss of protection by Event, metric and log. It changes and refuses nothing.
 
-An annotation on each namespace remembers its environments, if these select by labels. So the operator also finds changes that happened while it
-was not running.
+An annotation on each namespace remembers its environments, if these select by labels. So the
+operator also finds changes that happened while it was not running.
 """
 
 import logging
@@ -37,7 +37,10 @@ class Drift:
         self._settings: SeenSettings | None = None
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Compare with the previous round, report, and remember. Raises the last ApiError at the end."""
+        """Compare with the previous round, report, and remember.
+
+        Raises the last ApiError at the end.
+        """
         settings = SeenSettings.of(snapshot)
         namespaces = tuple(snapshot.namespaces.values())
         environments = tuple(settings.environments.values())
@@ -90,7 +93,8 @@ class Drift:
             patch = {"metadata": {"uid": namespace.meta.uid, "annotations": {ANNOTATION_ENVIRONMENTS: wanted}}}
             try:
                 await self._api.patch(f"/api/v1/namespaces/{namespace.meta.name}", patch)
-            except (ConflictError, NotFoundError):  # the namespace is gone, or a new one has its name
+            # The namespace is gone, or a new one has its name.
+            except (ConflictError, NotFoundError):
                 continue
             except ApiError as error:
                 _log.warning("writing the environments of the namespace %s into its annotation failed: %s", namespace.meta.name, error)

@@ -1,6 +1,8 @@
-"""Corrects the conditions `InForce` when Countersign is uninstalled, since its CRDs and all their objects stay.
+"""Corrects the conditions `InForce` when Countersign is uninstalled, since its CRDs and all their
+objects stay.
 
-The operator must do this quickly. Helm deletes the operator's RoleBinding first, and milliseconds later the operator has no rights.
+The operator must do this quickly. Helm deletes the operator's RoleBinding first, and milliseconds
+later the operator has no rights.
 """
 
 import asyncio
@@ -17,7 +19,10 @@ _UNKNOWN: Final = Condition(
 
 
 class Farewell:
-    """`run` ends after all conditions are written. Then the operator stops, since it has no rights any more."""
+    """`run` ends after all conditions are written.
+
+    Then the operator stops, since it has no rights any more.
+    """
 
     def __init__(self, statuses: Statuses, state: State, *, namespace: str) -> None:
         self._statuses = statuses

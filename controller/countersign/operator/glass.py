@@ -29,7 +29,9 @@ class GlassWatch:
     """Compares each round with the previous one. A new process reports what it finds."""
 
     def __init__(self, clock: Clock, log: DecisionLog, notices: Notices, meter: GlassMeter, everybody: Callable[[News], object]) -> None:
-        """`everybody` sends a message to all addresses, since people have only minutes to object."""
+        """`everybody` sends a message to all addresses, since people have only minutes to
+        object.
+        """
         self._clock = clock
         self._records = log
         self._notices = notices

@@ -1,6 +1,8 @@
-"""Compiles the guards from identities and environments: all objects of the API server's admission that the operator maintains.
+"""Compiles the guards from identities and environments: all objects of the API server's admission
+that the operator maintains.
 
-`policies` hold deletions back, `rules` and `escalation` keep agents from becoming stronger, and `tampering` keeps anybody from taking the guards away.
+`policies` hold deletions back, `rules` and `escalation` keep agents from becoming stronger, and
+`tampering` keeps anybody from taking the guards away.
 """
 
 import asyncio
@@ -66,9 +68,12 @@ def guards(
 
 
 class CompiledGuards:
-    """`owners`: what may own namespaces, as `group/Kind`, besides those that are known to. `jail`: as in tampering/jail.py.
+    """`owners`: what may own namespaces, as `group/Kind`, besides those that are known to.
 
-    `observed`: what has been seen to own data. `strength` says which accounts are stronger than an agent.
+    `jail`: as in tampering/jail.py.
+
+    `observed`: what has been seen to own data. `strength` says which accounts are stronger than an
+    agent.
     """
 
     def __init__(
@@ -109,7 +114,8 @@ class CompiledGuards:
     ) -> tuple[str, ...]:
         """Put everything in force; the names of the identities for which there is no room.
 
-        Raises the first ApiError, once all has been tried; UnableError while the guards are not watched, or roles not listed.
+        Raises the first ApiError, once all has been tried; UnableError while the guards are not
+        watched, or roles not listed.
         """
         owner = await self._keeper.owner()
         if not owner:
@@ -139,11 +145,13 @@ class CompiledGuards:
             agents_only=tuple(sorted(name for name in agents_only if name != self._namespace and not name.startswith("kube-"))),
         )
         if self._last is None and await configuration_is_older(self._api):
-            # Policies hold each rule until the webhook is asked about it, also the rules that leave a policy which stays.
+            # Policies hold each rule until the webhook is asked about it, also the rules that leave
+            # a policy which stays.
             await self._keeper.put_in_force(guards(replace(site, older_webhooks=True), identities, environments, reviewers, strength))
         key = (site, tuple(identities), tuple(environments), tuple(reviewers), strength)
         if self._last is None or self._last[0] != key:
-            # With thousands of identities this takes a tenth of a second. In a thread: a repair does not wait for it.
+            # With thousands of identities this takes a tenth of a second. In a thread: a repair
+            # does not wait for it.
             made = await asyncio.to_thread(guards, site, identities, environments, reviewers, strength)
             self._last = (key, made, deal(identities, agents_only=site.agents_only).left_out)
         _, made, left_out = self._last
@@ -152,14 +160,17 @@ class CompiledGuards:
         return left_out
 
     async def _serves_mutation(self) -> bool:
-        """Whether there is MutatingAdmissionPolicy v1. Asked each time: an upgrade of the API server brings it."""
+        """Whether there is MutatingAdmissionPolicy v1. Asked each time: an upgrade of the API
+        server brings it.
+        """
         listed = await self._api.get(f"/apis/{API}")
         return any(text(resource, "name") == "mutatingadmissionpolicies" for resource in items(listed, "resources"))
 
     async def _served(self, kinds: Collection[str]) -> Mapping[str, str]:
         """Those of the kinds that the API server knows, in their order, by `group/version/Kind`.
 
-        No others may own: once somebody defined such a kind, the owner would count as gone, and the garbage collector would delete the namespace.
+        No others may own: once somebody defined such a kind, the owner would count as gone, and the
+        garbage collector would delete the namespace.
         """
         groups = {kind.partition("/")[0] for kind in kinds}
         found: dict[str, str] = {}

@@ -1,4 +1,7 @@
-"""Deletes the entries of the history whose time is over, or that have to make room. It reads only their metadata."""
+"""Deletes the entries of the history whose time is over, or that have to make room.
+
+It reads only their metadata.
+"""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -44,7 +47,10 @@ class Room:
             self._entries[entry.name] = entry
 
     async def erase(self, record: KeptRecord) -> None:
-        """Delete all that is kept of a discarded target, also its earlier changes. Raises CountersignError."""
+        """Delete all that is kept of a discarded target, also its earlier changes.
+
+        Raises CountersignError.
+        """
         if signed := signed_in(record.told, unused=record.unused):
             self._watches.check([self.path])
             await for_each([each for each in self._entries.values() if signed.touches(each)], self._delete)
@@ -80,7 +86,9 @@ class Room:
         return [(entry, record_of(entry)) for entry in self._entries.values()]
 
     async def _push_out(self, pushed: tuple[Entry, str]) -> None:
-        """Of a signed deletion, the entry stays without its body, so that `undo` can name what is missing."""
+        """Of a signed deletion, the entry stays without its body, so that `undo` can name what is
+        missing.
+        """
         entry, pool = pushed
         if pool != SIGNED or entry.lost:
             await self._delete(entry)

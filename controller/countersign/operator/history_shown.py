@@ -1,4 +1,6 @@
-"""Maintains the webhook configuration of the history, and knows which signed deletions the API servers show to it."""
+"""Maintains the webhook configuration of the history, and knows which signed deletions the API
+servers show to it.
+"""
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
@@ -22,7 +24,8 @@ from countersign.resources.types import GroupResource, Mode, ProtectFrom
 _ROOT: Final = root_of("ValidatingWebhookConfiguration")
 _LEARNING: Final = 2.0  # seconds until every API server has heard of a new configuration
 _LOOK_EVERY: Final = timedelta(seconds=4)  # for new API groups
-_COLLECTING: Final = timedelta(hours=1)  # after the signatures' end, for an owner's finalizers and the garbage collector
+# After the signatures' end, for an owner's finalizers and the garbage collector.
+_COLLECTING: Final = timedelta(hours=1)
 
 
 class Shown:
@@ -53,7 +56,10 @@ class Shown:
         watches.follow(_ROOT, self._hear)
 
     def follows(self, record: str) -> bool:
-        """Whether the API servers show what goes with this deletion. Raises UnableError if the configuration cannot be written."""
+        """Whether the API servers show what goes with this deletion.
+
+        Raises UnableError if the configuration cannot be written.
+        """
         if self._keeps and self._fault and record not in self._since:
             raise UnableError(self._fault)
         return not self._keeps or (record in self._since and self._clock.monotonic() >= self._since[record] + _LEARNING)
@@ -96,7 +102,8 @@ class Shown:
         return None
 
     async def _write(self, site: Site, entries: list[Json]) -> None:
-        # The configuration goes with its ClusterRole, and that one with the operator's, like every guard.
+        # The configuration goes with its ClusterRole, and that one with the operator's, like every
+        # guard.
         owned = {"metadata": {"ownerReferences": await ChartRole(self._api).references()}}
         owner = await self._api.patch(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned)
         wanted = history_configuration(site, text(owner, "metadata", "uid"), entries)

@@ -1,4 +1,5 @@
-"""Finds out what a deletion would destroy: how many objects, the names and sizes of its data, and whether it is in use.
+"""Finds out what a deletion would destroy: how many objects, the names and sizes of its data, and
+whether it is in use.
 
 Reviewers read this in the status of a change request, so they need no rights in the namespace.
 """
@@ -49,7 +50,8 @@ _RUNNERS: Final = {
     "daemonsets": "DaemonSet",
     "cronjobs": "CronJob",
 }
-_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")  # the API server checks neither a volume's claim nor the Secrets of a pod
+# The API server checks neither a volume's claim nor the Secrets of a pod.
+_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")
 _MOST_SECRETS: Final = 8
 _MOST_NAMED: Final = 10  # claims, and the same number of load balancers
 _SECONDS: Final = 10.0
@@ -68,8 +70,9 @@ class ApiImpact:
         self._live = live
 
     async def count(self, target: Target) -> Mapping[str, int]:
-        """The number of objects of each kind. One small page is enough, since the API server returns the number of the remaining objects
-        (`remainingItemCount`, Kubernetes API concepts, "Retrieving large results sets in chunks").
+        """The number of objects of each kind. One small page is enough, since the API server
+        returns the number of the remaining objects (`remainingItemCount`, Kubernetes API concepts,
+        "Retrieving large results sets in chunks").
         """
         if target.kind != NAMESPACES:
             return {}
@@ -101,7 +104,10 @@ class ApiImpact:
         )
 
     async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
-        """The field `review` of the status. What cannot be read is left out, and reviewers read "not known"."""
+        """The field `review` of the status.
+
+        What cannot be read is left out, and reviewers read "not known".
+        """
         target = request.target
         holding = [snapshot.environments[name] for name in request.environments if name in snapshot.environments]
         found: Json = {"at": render_time(now)}
@@ -192,7 +198,9 @@ def _place(target: Target, live: JsonObject) -> str:
 
 
 def _made(target: Target, live: JsonObject) -> Json:
-    """The note about the creator counts only where the API server checks it (policies/makers.py)."""
+    """The note about the creator counts only where the API server checks it
+    (policies/makers.py).
+    """
     labels, notes = strings(live, "metadata", "labels"), strings(live, "metadata", "annotations")
     by = notes.get(ANNOTATION_CREATED_BY, "") if target.kind == NAMESPACES else maker(labels, notes) if target.kind in NOTED else ""
     made = {"madeAt": text(live, "metadata", "creationTimestamp"), "madeBy": by.removeprefix(PERSON)}
@@ -208,7 +216,8 @@ def _claim(claim: JsonObject) -> _Loss:
 def _volume(volume: JsonObject) -> _Loss:
     size, claim = text(volume, "spec", "capacity", "storage"), mapping(volume, "spec", "claimRef")
     user = f"{text(claim, 'namespace')}/{text(claim, 'name')}"
-    known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)  # the API server does not check these names
+    # The API server does not check these names.
+    known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
     return bytes_in(size), f"volume {text(volume, 'metadata', 'name')}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}", ""
 
 

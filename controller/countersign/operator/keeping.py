@@ -1,7 +1,7 @@
 """Keeps the data of signed deletions, so that people can undo them (docs/rules.md, What is kept).
 
-Before a deletion counts as approved, the operator sets its volumes to Retain, writes a record, and has the history follow the deletion. Only then does the
-webhook allow the deletion.
+Before a deletion counts as approved, the operator sets its volumes to Retain, writes a record, and
+has the history follow the deletion. Only then does the webhook allow the deletion.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -32,7 +32,10 @@ _OWNERS_EVERY: Final = timedelta(seconds=10)  # how often to read which claims a
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """`keeps`: whether it is switched on. `secrets`: whether it keeps their contents. `follows`: see `Shown`. `erase`: see `Room`."""
+    """`keeps`: whether it is switched on.
+
+    `secrets`: whether it keeps their contents. `follows`: see `Shown`. `erase`: see `Room`.
+    """
 
     keeps: bool
     secrets: bool
@@ -47,7 +50,8 @@ class KeptDeletions:
         self._live = live
         self._objects = objects
         self._history = history
-        self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}  # by change request: the claims that would be deleted with an owner
+        # By change request: the claims that would be deleted with an owner.
+        self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
         self._own = OwnVolumes(clock, live, objects)
         self._afterwards = Afterwards(api, clock, live, statuses, objects, history.erase)
 
@@ -81,7 +85,11 @@ class KeptDeletions:
         planned: str,
         losses: Sequence[str],
     ) -> str:
-        """Keep the data of an approved deletion. Call it again for data that was added since. Returns a sentence for people. Raises CountersignError."""
+        """Keep the data of an approved deletion.
+
+        Call it again for data that was added since. Returns a sentence for people. Raises
+        CountersignError.
+        """
         self._objects.check()
         name, span = request.meta.name, kept_for(request, snapshot)
         if not span or self._objects.is_ours(request.target) or self._afterwards.is_paused(name):
@@ -102,7 +110,8 @@ class KeptDeletions:
             or not {each.name for each in going} <= listed
         ):
             owned = [each.meta.uid for each in snapshot.namespaces.values() if request.target.uid in each.owners]
-            since, usable = (request.meta.created or self._clock.now()) - IN_FLIGHT, usable_until + IN_FLIGHT  # clocks differ, too
+            # Clocks differ, too.
+            since, usable = (request.meta.created or self._clock.now()) - IN_FLIGHT, usable_until + IN_FLIGHT
             history = {"uids": [request.target.uid, *owned], "since": render_time(since), "usable": render_time(usable)}
             await self._write(request, {"signers": list(signers), "until": render_time(until), "history": history}, record, going)
         await for_each(
@@ -114,7 +123,9 @@ class KeptDeletions:
         return sentence(f"until {until.date().isoformat()}", self._in_history(request.target), kept, lost_for_good)
 
     def has(self, request: ChangeRequest) -> bool:
-        """Whether the data of a deletion is kept now: there is a record, and all its volumes are on Retain. Raises UnableError."""
+        """Whether the data of a deletion is kept now: there is a record, and all its volumes are on
+        Retain. Raises UnableError.
+        """
         self._objects.check()
         record = self._objects.records.get(request.meta.name)
         volumes = [self._objects.volumes.get(each.name) for each in record.volumes] if record else []
@@ -161,7 +172,10 @@ class KeptDeletions:
         await self._objects.write(name, said, claims, request.environments)
 
     def _must_take(self, volume: Volume, record: str, until: datetime) -> bool:
-        """Whether the volume is not kept for this record yet. Of several deletions, such as that of the claim alone, the last approved one has it."""
+        """Whether the volume is not kept for this record yet.
+
+        Of several deletions, such as that of the claim alone, the last approved one has it.
+        """
         if volume.policy != RETAIN:
             return True
         if volume.mark is None:

@@ -1,4 +1,7 @@
-"""Gives kept volumes back, or deletes them when their time is over. For that, it only reads the record and the mark on each volume."""
+"""Gives kept volumes back, or deletes them when their time is over.
+
+For that, it only reads the record and the mark on each volume.
+"""
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
@@ -23,9 +26,12 @@ from countersign.resources.types import ChangeRequest, Target
 _log = logging.getLogger(__name__)
 _NEVER_MADE: Final = frozenset({Outcome.REJECTED, Outcome.EXPIRED})
 _SECONDS: Final = 10.0
-_AFTER_DISCARD: Final = timedelta(minutes=1)  # after `discard`, the operator keeps no volumes for so long, so that people can uninstall
-IN_FLIGHT: Final = timedelta(minutes=1)  # the longest time between the webhook's answer and the beginning of the deletion
-_WHILE_UNDOING: Final = timedelta(days=1)  # so much longer stays the data of an undo that has not ended
+# After `discard`, the operator keeps no volumes for so long, so that people can uninstall.
+_AFTER_DISCARD: Final = timedelta(minutes=1)
+# The longest time between the webhook's answer and the beginning of the deletion.
+IN_FLIGHT: Final = timedelta(minutes=1)
+# So much longer stays the data of an undo that has not ended.
+_WHILE_UNDOING: Final = timedelta(days=1)
 
 
 class Afterwards:
@@ -94,7 +100,10 @@ class Afterwards:
             await self._give_up(record, request, volumes)
 
     async def _give_up(self, record: KeptRecord | None, request: ChangeRequest, volumes: Sequence[Volume]) -> None:
-        """Stop keeping the volumes that nobody has deleted. The record of a namespace stays: its signature also covered what is in it."""
+        """Stop keeping the volumes that nobody has deleted.
+
+        The record of a namespace stays: its signature also covered what is in it.
+        """
         unmade = [each for each in volumes if await self._has_its_claim(each)]
         await for_each(unmade, self._pass_on)
         if len(unmade) < len(volumes):
@@ -116,8 +125,9 @@ class Afterwards:
         await self._let_go(volume)
 
     async def _was_never_made(self, request: ChangeRequest, now: datetime) -> bool:
-        """Whether the signatures for a deletion have ended, and nobody has made it. False if that is unclear: deleting a namespace takes a while,
-        and people may reject the request during that time.
+        """Whether the signatures for a deletion have ended, and nobody has made it. False if that
+        is unclear: deleting a namespace takes a while, and people may reject the request during
+        that time.
         """
         outcome = text(self._statuses.current("changerequests", request.meta.name, request.meta.uid), "outcome")
         if outcome not in _NEVER_MADE:
@@ -142,7 +152,10 @@ class Afterwards:
         return text(live, "metadata", "uid") == target.uid and not text(live, "metadata", "deletionTimestamp")
 
     async def _bring_back(self, record: KeptRecord, request: ChangeRequest | None, now: datetime) -> None:
-        """Free the volumes for new claims with the old names. Only the namespaces that people have named by UID get the data."""
+        """Free the volumes for new claims with the old names.
+
+        Only the namespaces that people have named by UID get the data.
+        """
         left = 0
         namespaces = {each.claim.partition("/")[0] for each in record.volumes}
         allowed = {namespace: await self._is_named(namespace, record) for namespace in namespaces}
@@ -158,7 +171,8 @@ class Afterwards:
                 and volume.uid_of_claim
                 and (volume.uid_of_claim != held.uid or await self._stands(volume.claimed_by))
             ):
-                if mark != volume.mark:  # it stays on Retain: people may delete what came back, and begin again
+                # It stays on Retain: people may delete what came back, and begin again.
+                if mark != volume.mark:
                     await self._objects.patch(volume, {}, mark)
                 continue
             left += 1
@@ -189,7 +203,9 @@ class Afterwards:
         return text(live, "metadata", "uid") in record.undo and not text(live, "metadata", "deletionTimestamp")
 
     async def _let_go(self, volume: Volume) -> None:
-        """Give the volume its old policy back. If its claim is gone, the storage driver then deletes the disk.
+        """Give the volume its old policy back.
+
+        If its claim is gone, the storage driver then deletes the disk.
 
         If somebody has given the volume to another claim by hand, it stays on Retain.
         """
@@ -200,14 +216,17 @@ class Afterwards:
         version = ""
         if (volume.is_held and volume.uid_of_claim != mark.uid) or not volume.claim:
             spec = {}
-        elif not volume.uid_of_claim:  # no new claim has taken the volume; Kubernetes only deletes a volume that counts as released
+        # No new claim has taken the volume; Kubernetes only deletes a volume that counts as
+        # released.
+        elif not volume.uid_of_claim:
             spec["claimRef"] = {"uid": mark.uid}
             version = volume.version  # the patch fails if a claim takes the volume at this moment
         await self._objects.patch(volume, spec, None, version=version)
 
     async def _lock(self, record: KeptRecord) -> None:
-        """Take back the volumes that an undo has freed, and that no claim has taken. Those that were on Retain before have no mark, and stay for good:
-        a claim of the old name in any later namespace would get their data.
+        """Take back the volumes that an undo has freed, and that no claim has taken. Those that
+        were on Retain before have no mark, and stay for good: a claim of the old name in any later
+        namespace would get their data.
         """
         for held in record.volumes:
             volume = self._objects.volumes.get(held.name)

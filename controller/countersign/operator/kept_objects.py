@@ -1,4 +1,6 @@
-"""The volumes and the records of kept deletions: as the watches show them, and each write to them."""
+"""The volumes and the records of kept deletions: as the watches show them, and each write to
+them.
+"""
 
 import asyncio
 import base64
@@ -40,7 +42,10 @@ class KeptObjects:
     """`volumes` has all of the cluster, `records` only ours, each by name."""
 
     def __init__(self, api: Api, watches: Following, *, namespace: str, wake: Callable[[], object]) -> None:
-        """`namespace`: Countersign's own, which has the records. `wake` is called when a record or a kept volume changes."""
+        """`namespace`: Countersign's own, which has the records.
+
+        `wake` is called when a record or a kept volume changes.
+        """
         self._api = api
         self._watches = watches
         self._wake = wake
@@ -56,7 +61,9 @@ class KeptObjects:
         self._watches.check((_VOLUMES, self._path))
 
     def is_ours(self, target: Target) -> bool:
-        """Whether the target is itself something that is kept: a record, an entry of the history, or all of these."""
+        """Whether the target is itself something that is kept: a record, an entry of the history,
+        or all of these.
+        """
         ours = (self._namespace, store_of(self._namespace))
         return (target.resource == "configmaps" and target.namespace in ours) or (target.resource == "namespaces" and target.name in ours)
 
@@ -85,7 +92,10 @@ class KeptObjects:
         self._wake()
 
     async def patch(self, volume: Volume, spec: Json, mark: KeptMark | None, *, version: str = "") -> None:
-        """Change the spec and the mark of a volume. `mark`: the new mark; None removes it. Raises ApiError."""
+        """Change the spec and the mark of a volume.
+
+        `mark`: the new mark; None removes it. Raises ApiError.
+        """
         metadata = {
             "uid": volume.uid,
             "labels": {LABEL_KEPT: "true" if mark else None},
@@ -100,7 +110,10 @@ class KeptObjects:
         self._hear_volume("MODIFIED", answer)
 
     async def take(self, volume: Volume, record: str, until: datetime, maker: str = "") -> None:
-        """Set the volume to Retain, and mark it. The patch fails if the volume has changed, since the mark could then have a wrong policy."""
+        """Set the volume to Retain, and mark it.
+
+        The patch fails if the volume has changed, since the mark could then have a wrong policy.
+        """
         policy = volume.policy
         if volume.mark:
             policy, until = volume.mark.policy, max(until, volume.mark.until)
@@ -108,7 +121,9 @@ class KeptObjects:
         await self.patch(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version)
 
     async def write(self, name: str, said: Json, claims: Iterable[JsonObject], environments: Iterable[str]) -> None:
-        """Write a record. The manifests that it has stay, since their objects may no longer exist. Raises ApiError.
+        """Write a record. The manifests that it has stay, since their objects may no longer exist.
+
+        Raises ApiError.
 
         `claims`: as they are stored. Through them the volumes come back, whoever deletes them.
         """
@@ -152,7 +167,8 @@ def _place(claim: JsonObject) -> Place:
 
 def _manifest(claim: JsonObject) -> Json:
     made = manifest(_place(claim), {**claim, "apiVersion": "v1", "kind": "PersistentVolumeClaim"})
-    made["metadata"].get("annotations", {}).pop(APPLIED, None)  # an older plugin's `kubectl create` would write the whole claim into it
+    # An older plugin's `kubectl create` would write the whole claim into it.
+    made["metadata"].get("annotations", {}).pop(APPLIED, None)
     return made
 
 

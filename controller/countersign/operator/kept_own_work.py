@@ -1,6 +1,7 @@
 """Keeps the volumes that their maker may delete without a signature (docs/undo.md, Volumes).
 
-Such a deletion passes at once, and a disk is gone seconds later. So the operator keeps the volume from the moment that it is bound.
+Such a deletion passes at once, and a disk is gone seconds later. So the operator keeps the volume
+from the moment that it is bound.
 """
 
 from collections import defaultdict

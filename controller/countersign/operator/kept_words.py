@@ -1,4 +1,6 @@
-"""Says to reviewers what is kept of a deletion, and what is lost for good: `status.kept` of a change request."""
+"""Says to reviewers what is kept of a deletion, and what is lost for good: `status.kept` of a
+change request.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -23,7 +25,10 @@ _MOST_NAMED: Final = 5
 
 
 def sentence(when: str, objects: str, volumes: Sequence[Volume], lost: Iterable[str]) -> str:
-    """What is kept, and what is lost. `when`: for how long it is kept; "" if nothing is kept. `objects`: see `in_history`."""
+    """What is kept, and what is lost.
+
+    `when`: for how long it is kept; "" if nothing is kept. `objects`: see `in_history`.
+    """
     disks = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}, {_size(volumes)}" if volumes else ""
     gone = [*([disks] if disks and not when else []), *lost]
     what = "; ".join(filter(None, (disks, objects)))
@@ -32,7 +37,9 @@ def sentence(when: str, objects: str, volumes: Sequence[Volume], lost: Iterable[
 
 
 def in_history(target: Target, *, secrets: bool) -> str:
-    """What the history keeps of a deletion, in words; "" if that is nothing, or goes without saying."""
+    """What the history keeps of a deletion, in words; "" if that is nothing, or goes without
+    saying.
+    """
     if target.kind == NAMESPACES:
         return "every object in it, with Secrets (not counted)" if secrets else "every object in it but Secrets"
     is_lost = (target.kind == _SECRETS and not secrets) or str(target.kind) in RUN_ONCE or target.group in UNSEEN_GROUPS

@@ -1,10 +1,13 @@
-"""Leader election by a coordination.k8s.io Lease, modelled on client-go's tools/leaderelection. Only the holder acts.
+"""Leader election by a coordination.k8s.io Lease, modelled on client-go's tools/leaderelection.
 
-It never compares the clocks of two machines: a holder counts as dead if its record has not changed for `DURATION` seconds on our own clock.
-We do not use the election of the `kubernetes` package, since it has no deadline for its calls, uses the wall clock, and never releases the Lease.
+Only the holder acts.
 
-Somebody's admission policy may refuse or rewrite our renewals. The holder then goes on: nobody else can take the lease either, and without a
-holder nobody restores the guards.
+It never compares the clocks of two machines: a holder counts as dead if its record has not changed
+for `DURATION` seconds on our own clock. We do not use the election of the `kubernetes` package,
+since it has no deadline for its calls, uses the wall clock, and never releases the Lease.
+
+Somebody's admission policy may refuse or rewrite our renewals. The holder then goes on: nobody else
+can take the lease either, and without a holder nobody restores the guards.
 """
 
 import asyncio
@@ -38,7 +41,10 @@ def _record_of(lease: JsonObject) -> _Record:
 
 
 class Lease:
-    """Call `acquire`, then run `hold` together with the work, then `release`. `identity`: POD_PROCESS, different for each process."""
+    """Call `acquire`, then run `hold` together with the work, then `release`.
+
+    `identity`: POD_PROCESS, different for each process.
+    """
 
     def __init__(self, api: Api, clock: Clock, owner: Owner, *, namespace: str, name: str, identity: str) -> None:
         self._api = api
@@ -62,7 +68,9 @@ class Lease:
         _log.info("holding the lease %s as %s", self._name, self._identity)
 
     async def hold(self) -> None:
-        """Renew forever. Raises LeaseLost after RENEW_DEADLINE seconds without success, or when another process holds it."""
+        """Renew forever. Raises LeaseLost after RENEW_DEADLINE seconds without success, or when
+        another process holds it.
+        """
         renewed = self._clock.monotonic()
         while True:
             await asyncio.sleep(RETRY)
@@ -71,7 +79,8 @@ class Lease:
                 self.held = False
                 raise LeaseLost(f"The lease {self._name} could not be renewed for {RENEW_DEADLINE:.0f} s.")
             if await self._try(timeout=left):
-                # The record was written at most 4 s ago (see _try). This process gives up 10 s from now. Others may take the lease 15 s after the record.
+                # The record was written at most 4 s ago (see _try). This process gives up 10 s from
+                # now. Others may take the lease 15 s after the record.
                 renewed = self._clock.monotonic()
             elif self._record is not None and self._record.holder not in ("", self._identity):
                 self.held = False
@@ -90,10 +99,12 @@ class Lease:
             _log.warning("the lease %s was not released: %s", self._name, error)
 
     async def _try(self, timeout: float = 2 * RETRY) -> bool:
-        """Take or renew the lease once, within `timeout` seconds. False if another process holds it, or if the API server does not answer.
+        """Take or renew the lease once, within `timeout` seconds.
 
-        A renewal may use all the time that is left until RENEW_DEADLINE. With a shorter timeout, a slow API server would lose its operator, and
-        would have to start a new one.
+        False if another process holds it, or if the API server does not answer.
+
+        A renewal may use all the time that is left until RENEW_DEADLINE. With a shorter timeout, a
+        slow API server would lose its operator, and would have to start a new one.
         """
         each = timeout / 2  # for reading, and for writing
         try:
@@ -120,7 +131,10 @@ class Lease:
         return True
 
     async def _create(self, timeout: float) -> bool:
-        """Create the lease. False while Countersign is being uninstalled, since nobody would remove the lease."""
+        """Create the lease.
+
+        False while Countersign is being uninstalled, since nobody would remove the lease.
+        """
         references = await self._owner.references()
         if not references:
             return False
@@ -138,7 +152,10 @@ class Lease:
         return not record.holder or self._is_ours(record) or has_expired
 
     def _is_ours(self, record: _Record) -> bool:
-        """A pod starts a new process only after the previous one has ended. So after a crash, the new process need not wait for its own pod's lease."""
+        """A pod starts a new process only after the previous one has ended.
+
+        So after a crash, the new process need not wait for its own pod's lease.
+        """
         return record == self._written_last or record.holder.partition("_")[0] == self._identity.partition("_")[0]
 
     def _written(self, lease: JsonObject, *, holder: str | None = None, seconds: int = int(DURATION)) -> JsonObject:

@@ -1,6 +1,7 @@
 """Keeps the status of change requests: impact, losses, signatures, outcome. Deletes old ones.
 
-The webhook reads only `Executed` in this status, which ends the round of a creation or update. Both use `decision/quorum.py`, so they agree.
+The webhook reads only `Executed` in this status, which ends the round of a creation or update. Both
+use `decision/quorum.py`, so they agree.
 """
 
 import asyncio
@@ -40,17 +41,26 @@ from countersign.resources.types import Approval, ChangeRequest, Registration, T
 
 class Impact(Protocol):
     async def count(self, target: Target) -> Mapping[str, int]:
-        """The number of objects that would be deleted with a target and can be rebuilt, by kind. Raises CountersignError."""
+        """The number of objects that would be deleted with a target and can be rebuilt, by kind.
+
+        Raises CountersignError.
+        """
 
     async def losses(self, target: Target) -> Sequence[str]:
-        """The data that would be lost for good, by name and size. The length of the list is limited. Raises CountersignError."""
+        """The data that would be lost for good, by name and size.
+
+        The length of the list is limited. Raises CountersignError.
+        """
 
     async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
         """Whether the target is in use, who made it, and whether it is protected from people."""
 
 
 class Kept(Protocol):
-    """`planned` and `keep` return a sentence that says what is kept of a deletion. Both raise CountersignError."""
+    """`planned` and `keep` return a sentence that says what is kept of a deletion.
+
+    Both raise CountersignError.
+    """
 
     def has(self, request: ChangeRequest) -> bool:
         """Whether the data of a deletion is kept now. Raises UnableError."""
@@ -78,24 +88,30 @@ _ROOT: Final = f"/apis/{GROUP}/{VERSION}"
 
 _ENDED: Final = frozenset({Outcome.REJECTED, Outcome.EXECUTED, Outcome.EXPIRED})
 
-_LOOK_EVERY: Final = timedelta(seconds=15)  # how often to read the target of a request that is not approved, or that we may not read
+# How often to read the target of a request that is not approved, or that we may not read.
+_LOOK_EVERY: Final = timedelta(seconds=15)
 
 _LOOK_EVERY_APPROVED: Final = timedelta(seconds=1)
 
-_PREPARING: Final = End(Outcome.PENDING, "")  # not reported: it lasts two seconds, and whoever signed waits for the outcome
+# Not reported: it lasts two seconds, and whoever signed waits for the outcome.
+_PREPARING: Final = End(Outcome.PENDING, "")
 
 _LIVE_TIMEOUT: Final = 5.0
 
 _AT_ONCE: Final = 1.0  # the most seconds in one call; then the other reconcilers run
 
-_LEFT_ALONE: Final = timedelta(minutes=1)  # the longest pause for a request without changes, since a key may expire
+# The longest pause for a request without changes, since a key may expire.
+_LEFT_ALONE: Final = timedelta(minutes=1)
 
-_BREATH: Final = 500  # after so many requests, other tasks may run, so that the guards' loop never waits
+# After so many requests, other tasks may run, so that the guards' loop never waits.
+_BREATH: Final = 500
 
 
 @dataclass(frozen=True, slots=True)
 class Keeping:
-    """Times from the installation's settings (docs/rules.md): the pause after a rejection, and how long to keep ended requests."""
+    """Times from the installation's settings (docs/rules.md): the pause after a rejection, and how
+    long to keep ended requests.
+    """
 
     cool_off: timedelta
     keep_ended: timedelta
@@ -103,7 +119,11 @@ class Keeping:
 
 @dataclass(frozen=True, slots=True)
 class _Rest:
-    """A request that needs no work now. `of`: everything that its state depends on. While that is the same, the state cannot change before `until`."""
+    """A request that needs no work now.
+
+    `of`: everything that its state depends on. While that is the same, the state cannot change
+    before `until`.
+    """
 
     of: tuple[object, ...]
     until: datetime
@@ -130,18 +150,25 @@ class Lifecycle:
         self._kept = kept
         self._notices = notices
         self._keeping = keeping
-        self._looked: dict[str, tuple[datetime, bool]] = {}  # by request: when its target was read, and whether that worked
-        self._count_again: dict[str, datetime] = {}  # by request: after a failure, the earliest time to count the impact again
-        self._written: dict[str, datetime] = {}  # digests of our settings, and when each was last seen, to recognise executed changes
+        # By request: when its target was read, and whether that worked.
+        self._looked: dict[str, tuple[datetime, bool]] = {}
+        # By request: after a failure, the earliest time to count the impact again.
+        self._count_again: dict[str, datetime] = {}
+        # Digests of our settings, and when each was last seen, to recognise executed changes.
+        self._written: dict[str, datetime] = {}
         self._current: dict[
             str, tuple[str, str]
         ] = {}  # by the UID of a setting: the digests `old` that an update and a deletion would have now
         self._rests: dict[str, _Rest] = {}
         self._settings: Snapshot | None = None  # each change of a setting creates a new snapshot
-        self._asked: Collection[tuple[str, str]] = ()  # namespaces with an open request for an update, and the digests after that update
+        # Namespaces with an open request for an update, and the digests after that update.
+        self._asked: Collection[tuple[str, str]] = ()
 
     def observe(self, event: str, document: JsonObject) -> None:
-        """Take an event on one of our settings. It shows that a change was executed, even if somebody changes the setting again at once."""
+        """Take an event on one of our settings.
+
+        It shows that a change was executed, even if somebody changes the setting again at once.
+        """
         uid = text(document, "metadata", "uid")
         if event == "DELETED":
             self._current.pop(uid, None)
@@ -150,13 +177,20 @@ class Lifecycle:
         self._current[uid] = (digest_written(document, generation=True), digest_deleted(document, generation=True))
 
     def observe_namespace(self, _event: str, document: JsonObject) -> None:
-        """Take an event on a namespace. Only updates with an open request are remembered, since agents may write namespaces very often."""
+        """Take an event on a namespace.
+
+        Only updates with an open request are remembered, since agents may write namespaces very
+        often.
+        """
         name = text(document, "metadata", "name")
         if any(name == asked for asked, _ in self._asked) and (name, digest := digest_written(document)) in self._asked:
             self._written[digest] = self._clock.now()
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Process the requests whose state may have changed, for at most one second. Returns when to continue. Raises the last error at the end."""
+        """Process the requests whose state may have changed, for at most one second.
+
+        Returns when to continue. Raises the last error at the end.
+        """
         failed: CountersignError | None = None
         now = self._clock.now()
         oldest = min((request.meta.created for request in snapshot.requests.values() if request.meta.created), default=now)
@@ -187,7 +221,8 @@ class Lifecycle:
     async def _due(self, snapshot: Snapshot, now: datetime) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
         """The requests to process, and what their state depends on.
 
-        The newest news comes first: after a restart, thousands of old requests may be waiting. Then comes what has waited longest.
+        The newest news comes first: after a restart, thousands of old requests may be waiting. Then
+        comes what has waited longest.
         """
         news, waiting = [], []
         for place, request in enumerate(reversed(tuple(snapshot.requests.values()))):
@@ -203,7 +238,8 @@ class Lifecycle:
     async def _one(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> datetime:
         """Process one request. Returns when to process it again if nothing changes."""
         before = self._statuses.current("changerequests", request.meta.name, request.meta.uid)
-        outcome = text(before, "outcome") if "message" in before else ""  # the API server sets Pending on a new request
+        # The API server sets Pending on a new request.
+        outcome = text(before, "outcome") if "message" in before else ""
         may_wait_again = now < request.expires_at and any(text(each, "reason") == NOT_NEEDED for each in items(before, "conditions"))
         if outcome in _ENDED and not may_wait_again:
             return await self._clean(request, snapshot, now) or now + _LEFT_ALONE
@@ -233,7 +269,9 @@ class Lifecycle:
         return min(state.tally.usable_until or request.expires_at, now + look_again)
 
     def _needless(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> str:
-        """Why nobody has to sign the request now, or "". Always "" for a new request, since our view of the cluster may be older."""
+        """Why nobody has to sign the request now, or "". Always "" for a new request, since our
+        view of the cluster may be older.
+        """
         if request.meta.created is None or now - request.meta.created < _LOOK_EVERY:
             return ""
         if request.change.old not in self._current.get(request.target.uid, (request.change.old,)):
@@ -243,7 +281,10 @@ class Lifecycle:
     async def _keep(
         self, request: ChangeRequest, state: Standing, end: End, impact: JsonObject, snapshot: Snapshot, *, was_approved: bool
     ) -> tuple[End, JsonObject]:
-        """Keep the data before the deletion counts as approved. Until then, the webhook refuses the deletion."""
+        """Keep the data before the deletion counts as approved.
+
+        Until then, the webhook refuses the deletion.
+        """
         said, usable_until = text(impact, "kept"), state.tally.usable_until
         if end.outcome is Outcome.APPROVED and usable_until is not None:
             signed = signers(request, state, snapshot)
@@ -264,7 +305,10 @@ class Lifecycle:
         return end, {**impact, **({"kept": said} if said or "kept" in impact else {})}
 
     async def _impact_of(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
-        """The fields `impact`, `losses` and `kept` of the status, which are computed once. Empty if the cluster cannot be read now: then try again later."""
+        """The fields `impact`, `losses` and `kept` of the status, which are computed once.
+
+        Empty if the cluster cannot be read now: then try again later.
+        """
         if request.operation != "DELETE":
             return {"impact": {}, "losses": []}
         if now < self._count_again.get(request.meta.name, now):
@@ -280,7 +324,10 @@ class Lifecycle:
         return {"impact": dict(impact), "losses": list(losses), "kept": kept}
 
     async def _look(self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime) -> Seen:
-        """Find out whether the change was executed. Watches show namespaces; other targets are read now and then."""
+        """Find out whether the change was executed.
+
+        Watches show namespaces; other targets are read now and then.
+        """
         written = self._written.get(request.change.new)
         if written is not None and request.meta.created is not None and written >= request.meta.created:
             return Seen(done=True)
@@ -309,7 +356,8 @@ class Lifecycle:
     async def _clean(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> datetime | None:
         """Delete the request last, so that an interrupted cleanup resumes.
 
-        Delete approvals before rejections: without its rejection, a fully signed request would count again.
+        Delete approvals before rejections: without its rejection, a fully signed request would
+        count again.
         """
         approvals = snapshot.approvals.get(request.meta.name, ())
         until = kept_until(request, approvals, self._keeping)
@@ -339,7 +387,9 @@ def _state_depends_on(request: ChangeRequest, snapshot: Snapshot) -> tuple[objec
 
 
 def keeps_registration_closed(request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether this request proves that registration was closed, for as long as `default` does not say so itself. Registration never opens again."""
+    """Whether this request proves that registration was closed, for as long as `default` does not
+    say so itself. Registration never opens again.
+    """
     default = snapshot.default
     if default is not None and default.registration is Registration.CLOSED:
         return False
@@ -348,7 +398,9 @@ def keeps_registration_closed(request: ChangeRequest, snapshot: Snapshot) -> boo
 
 
 def kept_until(request: ChangeRequest, approvals: Iterable[Approval], keeping: Keeping) -> datetime:
-    """When the request may be deleted: `keep_ended` after its expiry, and after the pause that follows a rejection."""
+    """When the request may be deleted: `keep_ended` after its expiry, and after the pause that
+    follows a rejection.
+    """
     ends = [request.expires_at]
     ends += [a.meta.created + keeping.cool_off for a in approvals if a.verdict is ReviewerVerdict.REJECT and a.meta.created is not None]
     return max(ends) + keeping.keep_ended

@@ -1,4 +1,6 @@
-"""The operator's reconcile loops. Each runs after each event that concerns it, and every few seconds without one.
+"""The operator's reconcile loops.
+
+Each runs after each event that concerns it, and every few seconds without one.
 
 The guards have their own loop, so that they never wait for messages to people.
 """
@@ -44,7 +46,10 @@ class UpkeepMeter(Protocol):
 
 
 class Upkeep:
-    """Runs the `reconcilers` in order. A failure does not stop the next one. Setting `woken` starts a round."""
+    """Runs the `reconcilers` in order.
+
+    A failure does not stop the next one. Setting `woken` starts a round.
+    """
 
     def __init__(
         self,
@@ -57,7 +62,9 @@ class Upkeep:
         *,
         definitions: Definitions | None = None,
     ) -> None:
-        """`definitions`: the CRDs, which each round checks first, since nothing else works without them."""
+        """`definitions`: the CRDs, which each round checks first, since nothing else works without
+        them.
+        """
         self._name = name
         self._state = state
         self._definitions = definitions
@@ -103,7 +110,8 @@ class Upkeep:
             return float(min(_LONGEST_PAUSE, _SHORTEST_PAUSE * 2 ** min(self._failures, 10)))
         self._failures = 0
         self.done_once = True
-        return min(PERIOD, max(_SHORTEST_PAUSE, (due - now).total_seconds()))  # the clock may have been corrected in this round
+        # The clock may have been corrected in this round.
+        return min(PERIOD, max(_SHORTEST_PAUSE, (due - now).total_seconds()))
 
     async def _reconcile(self, reconciler: Reconciler) -> datetime | None:
         return await reconciler.reconcile(self._state.snapshot())

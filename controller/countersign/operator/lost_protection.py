@@ -1,7 +1,8 @@
-"""Compares two states of the cluster: which namespaces left an environment, and which settings were weakened.
+"""Compares two states of the cluster: which namespaces left an environment, and which settings were
+weakened.
 
-The webhook judges requests. Comparing states also finds changes that the API server did not ask it about, and
-changes that a mutating policy added to somebody else's update.
+The webhook judges requests. Comparing states also finds changes that the API server did not ask it
+about, and changes that a mutating policy added to somebody else's update.
 """
 
 from collections.abc import Iterable, Mapping
@@ -13,12 +14,17 @@ from countersign.decision.snapshot import Snapshot
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS
 from countersign.resources.types import AgentIdentity, Meta, Namespace, ProtectedEnvironment, Reviewer
 
-_LONGEST: Final = 4000  # characters of the annotation; after a restart, the operator does not know the environments that were cut off
+# Characters of the annotation; after a restart, the operator does not know the environments that
+# were cut off.
+_LONGEST: Final = 4000
 
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """The environments of a namespace. `labels`: its labels at that time; None if only the annotation is known."""
+    """The environments of a namespace.
+
+    `labels`: its labels at that time; None if only the annotation is known.
+    """
 
     environments: frozenset[str]
     labels: Mapping[str, str] | None = None
@@ -26,7 +32,10 @@ class Membership:
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """A namespace that left an environment. `selecting`: the labels by which the environment selected."""
+    """A namespace that left an environment.
+
+    `selecting`: the labels by which the environment selected.
+    """
 
     namespace: Meta
     environment: str
@@ -36,7 +45,10 @@ class Left:
 
     @property
     def difference(self) -> str:
-        """The labels that differ, for people. Others say nothing: the operator knows them only while some environment selects by them."""
+        """The labels that differ, for people.
+
+        Others say nothing: the operator knows them only while some environment selects by them.
+        """
         if self.before is None:
             return "its labels changed while the operator was not running"
         keys = sorted(key for key in self.selecting if self.before.get(key) != self.after.get(key))
@@ -79,13 +91,19 @@ def membership_noted(namespace: Namespace) -> Membership:
 
 
 def note(membership: Membership, by_labels: frozenset[str]) -> str | None:
-    """The annotation's value; None for no annotation. `by_labels`: the environments that a namespace can leave by a change of its labels."""
+    """The annotation's value; None for no annotation.
+
+    `by_labels`: the environments that a namespace can leave by a change of its labels.
+    """
     text = ",".join(sorted(membership.environments & by_labels))
     return (text if len(text) <= _LONGEST else text[:_LONGEST].rpartition(",")[0]) or None
 
 
 def left(namespace: Namespace, before: Membership, now: Membership, environments: Mapping[str, ProtectedEnvironment]) -> tuple[Left, ...]:
-    """`environments`: as they were before. Others are left out, since an annotation may name anything."""
+    """`environments`: as they were before.
+
+    Others are left out, since an annotation may name anything.
+    """
     gone = sorted(environments.keys() & before.environments - now.environments)
     return tuple(Left(namespace.meta, name, _selecting(environments[name]), before.labels, namespace.labels) for name in gone)
 
@@ -95,7 +113,9 @@ def _selecting(environment: ProtectedEnvironment) -> frozenset[str]:
 
 
 def taken_over(name: str, old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]) -> frozenset[str]:
-    """The namespaces that an environment excludes since `old`, and that another one protects as well."""
+    """The namespaces that an environment excludes since `old`, and that another one protects as
+    well.
+    """
     before, after = old.environments.get(name), new.environments.get(name)
     return weakening.taken_over(before, after, new.environments.values(), namespaces) if before and after else frozenset()
 

@@ -1,6 +1,9 @@
-"""Finds objects that own data, and compiles them into the guards. Then the API server asks the webhook when an agent deletes one of them.
+"""Finds objects that own data, and compiles them into the guards.
 
-For everyday kinds such as ConfigMaps, the guards list single objects by UID. So agents can delete all others, even while the webhook is down.
+Then the API server asks the webhook when an agent deletes one of them.
+
+For everyday kinds such as ConfigMaps, the guards list single objects by UID. So agents can delete
+all others, even while the webhook is down.
 """
 
 import asyncio
@@ -17,7 +20,10 @@ from countersign.resources.names import GROUP
 from countersign.resources.types import GroupResource, ProtectedEnvironment, Target
 
 MOST: Final = 200
-"""The most objects of one everyday kind. With more, the guards cover the whole kind, since expressions have a limited length."""
+"""The most objects of one everyday kind.
+
+With more, the guards cover the whole kind, since expressions have a limited length.
+"""
 
 _AFRESH: Final = 600.0  # seconds between full scans: an owner may have received an owner itself
 _SOON: Final = 60.0  # the same, while something could not be read
@@ -25,7 +31,10 @@ _PAUSE: Final = 5.0  # pause after a change: the API server needs some 0.3 s to 
 
 
 class DataOwners:
-    """Finds the owners of claims and namespaces. `hear` takes events on these, `look` reads their owners, `run` does so after each event."""
+    """Finds the owners of claims and namespaces.
+
+    `hear` takes events on these, `look` reads their owners, `run` does so after each event.
+    """
 
     def __init__(self, ancestry: Callable[[], Ancestry], wake: Callable[[], None]) -> None:
         self._make = ancestry
@@ -89,7 +98,10 @@ class DataOwners:
 
 
 def compiled(owners: Iterable[Target], before: frozenset[GroupResource] = frozenset()) -> Observed:
-    """`before`: kinds found earlier. They stay, so that new objects of such a kind are guarded at once."""
+    """`before`: kinds found earlier.
+
+    They stay, so that new objects of such a kind are guarded at once.
+    """
     kinds, objects = set(before), set()
     for owner in owners:
         if owner.kind in BUILT_IN:

@@ -116,7 +116,9 @@ class UpkeepMetrics:
         self._failing.set(number)
 
     def reconciled(self, loop: str, *, done: bool, timestamp: float) -> None:
-        """Count a round. The metric of the last success shows the loop whose last success is the oldest."""
+        """Count a round. The metric of the last success shows the loop whose last success is the
+        oldest.
+        """
         self._rounds.labels("done" if done else "failed").inc()
         self._succeeded[loop] = timestamp if done else self._succeeded.get(loop, 0.0)
         self._last.set(min(self._succeeded.values()))

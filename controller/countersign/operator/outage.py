@@ -1,7 +1,8 @@
 """Checks that the API server can reach the webhook, including name, certificate and network.
 
-A dry run on the environment `default` changes nothing, and an entry of the webhook configuration sends it to the webhook
-(policies/webhooks.py). The result is the webhook's answer, or the API server's reason why there is none.
+A dry run on the environment `default` changes nothing, and an entry of the webhook configuration
+sends it to the webhook (policies/webhooks.py). The result is the webhook's answer, or the API
+server's reason why there is none.
 """
 
 import asyncio
@@ -18,7 +19,10 @@ EVERY: Final = 5.0
 AGAIN: Final = 1.0
 """Seconds until the next look, after one that failed."""
 FAILURES: Final = 2
-"""The number of failures in a row that count as an outage. A single one may be a replica that just stopped."""
+"""The number of failures in a row that count as an outage.
+
+A single one may be a replica that just stopped.
+"""
 
 _PATH: Final = f"/apis/{GROUP}/{VERSION}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
 _TIMEOUT: Final = 5.0  # longer than the API server waits for the webhook
@@ -43,7 +47,10 @@ def _not_in_force(reason: str, message: str) -> Condition:
 
 
 class Outage:
-    """`run` checks forever, and `reconcile` reports changes. `namespace`: Countersign's own. `wake` starts a round."""
+    """`run` checks forever, and `reconcile` reports changes.
+
+    `namespace`: Countersign's own. `wake` starts a round.
+    """
 
     def __init__(
         self, api: Rehearsing, clock: Clock, notices: Notices, meter: OutageMeter, *, namespace: str, wake: Callable[[], None]
@@ -81,7 +88,8 @@ class Outage:
             self._since = f"{self._clock.now():%Y-%m-%dT%H:%M:%SZ}"
         if not fault or self._failures >= FAILURES:
             found = self._condition(fault)
-            if found.reason != self.condition.reason:  # the API server's error text contains a port that changes each time
+            # The API server's error text contains a port that changes each time.
+            if found.reason != self.condition.reason:
                 self.condition = found
                 self._wake()
 

@@ -1,4 +1,5 @@
-"""Makes the cluster match the environments and identities: guards, certificate, labels, registration, conditions.
+"""Makes the cluster match the environments and identities: guards, certificate, labels,
+registration, conditions.
 
 `plan` is pure, and its `Plan` can be printed. `Protection` executes it.
 """
@@ -29,12 +30,19 @@ class Guards(Protocol):
         ca_bundle: bytes,
         agents_only: Collection[str],
     ) -> tuple[str, ...]:
-        """Write the guards. Returns the identities that did not fit. Raises ApiError. `agents_only`: namespaces whose accounts are all agents."""
+        """Write the guards.
+
+        Returns the identities that did not fit. Raises ApiError. `agents_only`: namespaces whose
+        accounts are all agents.
+        """
 
 
 class Certificates(Protocol):
     async def ensure(self) -> bytes | None:
-        """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled. Raises ApiError."""
+        """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled.
+
+        Raises ApiError.
+        """
 
 
 class EnvironmentMeter(Protocol):
@@ -54,7 +62,11 @@ _ENVIRONMENTS: Final = f"/apis/{GROUP}/{VERSION}/protectedenvironments"
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The changes to write. `levels`: the new label for each namespace, None to remove it. `reports`: statuses, which are only written if they changed."""
+    """The changes to write.
+
+    `levels`: the new label for each namespace, None to remove it. `reports`: statuses, which are
+    only written if they changed.
+    """
 
     levels: Mapping[str, str | None]
     close_registration: bool
@@ -69,7 +81,10 @@ def plan(
     now: datetime,
     in_force: Condition,
 ) -> Plan:
-    """`identities` and `environments`: those in the guards that were written. The plan reports only these as in force."""
+    """`identities` and `environments`: those in the guards that were written.
+
+    The plan reports only these as in force.
+    """
     default = snapshot.default
     return Plan(
         levels=_levels(snapshot, environments),
@@ -205,7 +220,10 @@ class Protection:
             raise failed
 
     async def _trusted(self) -> tuple[bytes | None, ApiError | None]:
-        """The CA bundle. If the certificate cannot be checked, the guards keep the previous bundle. Raises ApiError if there is none."""
+        """The CA bundle. If the certificate cannot be checked, the guards keep the previous bundle.
+
+        Raises ApiError if there is none.
+        """
         try:
             self._bundle = await self._certificates.ensure()
         except ApiError as error:
@@ -215,7 +233,10 @@ class Protection:
         return self._bundle, None
 
     async def _keep_files(self, identities: Sequence[AgentIdentity], bundle: bytes) -> ApiError | None:
-        """Update the authorizer's files. Returns the error, since a failure here must not prevent the labels."""
+        """Update the authorizer's files.
+
+        Returns the error, since a failure here must not prevent the labels.
+        """
         if self._authorizer is not None:
             try:
                 await self._authorizer.keep(identities, bundle)
@@ -232,7 +253,10 @@ class Protection:
         return failed
 
     async def _tell(self, reports: Sequence[Report]) -> None:
-        """What is in force, and who can sign. If too few people are left since the last round, an Event says so too."""
+        """What is in force, and who can sign.
+
+        If too few people are left since the last round, an Event says so too.
+        """
         for report in reports:
             await self._statuses.report(report)
         found = [(report.meta, each) for report in reports for each in report.conditions if each.type == "Satisfiable"]
@@ -244,7 +268,10 @@ class Protection:
                 await self._notices.tell(Notice("ProtectedEnvironment", about, condition.reason, condition.message, warning=True))
 
     async def _close_registration(self) -> None:
-        """Our own webhook checks this change. While it is down, the next round retries; registration counts as closed anyway."""
+        """Our own webhook checks this change.
+
+        While it is down, the next round retries; registration counts as closed anyway.
+        """
         try:
             await self._api.patch(f"{_ENVIRONMENTS}/{DEFAULT_ENVIRONMENT}", {"spec": {"registration": Registration.CLOSED.value}})
         except ApiError as error:

@@ -1,4 +1,6 @@
-"""Computes the status of a change request: its state or outcome, who has signed, and who can sign."""
+"""Computes the status of a change request: its state or outcome, who has signed, and who can
+sign.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -18,12 +20,18 @@ from countersign.resources.types import Approval, ChangeRequest, Target
 from countersign.signatures.statement import timestamp
 
 NOT_NEEDED: Final = "NotNeeded"
-"""The reason in the conditions of a request that nobody has to sign now. If somebody has to sign later, the request waits again."""
+"""The reason in the conditions of a request that nobody has to sign now.
+
+If somebody has to sign later, the request waits again.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """The outcome of a request: a word and a sentence. `reason`: the reason in its conditions, if it differs from the outcome."""
+    """The outcome of a request: a word and a sentence.
+
+    `reason`: the reason in its conditions, if it differs from the outcome.
+    """
 
     outcome: Outcome
     message: str
@@ -32,7 +40,11 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The state of a target. `done`: the change has happened. `gone`: the target was deleted otherwise. `changed`: no signature would fit."""
+    """The state of a target.
+
+    `done`: the change has happened. `gone`: the target was deleted otherwise. `changed`: no
+    signature would fit.
+    """
 
     done: bool = False
     gone: bool = False
@@ -61,9 +73,12 @@ def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
 
 
 def _is_stopped(live: JsonObject, request: ChangeRequest) -> bool:
-    """Whether an update has happened that counts as the deletion: the last replica went, or the address of a load balancer (docs/rules.md)."""
+    """Whether an update has happened that counts as the deletion: the last replica went, or the
+    address of a load balancer (docs/rules.md).
+    """
     if request.target.kind in SCALED:
-        stopped = mapping(live, "spec").get("replicas") == 0 and request.change.replicas is None  # an older version asked so for stops
+        # An older version asked so for stops.
+        stopped = mapping(live, "spec").get("replicas") == 0 and request.change.replicas is None
     else:
         had_address = request.target.kind == SERVICES and bool(request.losses.load_balancers)
         stopped = had_address and text(live, "spec", "type") != "LoadBalancer"
@@ -71,7 +86,10 @@ def _is_stopped(live: JsonObject, request: ChangeRequest) -> bool:
 
 
 def signers(request: ChangeRequest, state: Standing, snapshot: Snapshot) -> tuple[str, ...]:
-    """The people who have signed, if enough people have. After the change, this does not depend on their current keys."""
+    """The people who have signed, if enough people have.
+
+    After the change, this does not depend on their current keys.
+    """
     if state.tally.quorum_at is not None:
         return tuple(dict.fromkeys(vote.reviewer for vote in state.tally.signed))
     if not was_approved(request, snapshot):
@@ -80,7 +98,10 @@ def signers(request: ChangeRequest, state: Standing, snapshot: Snapshot) -> tupl
 
 
 def outcome_of(state: Standing, seen: Seen, request: ChangeRequest, signed: tuple[str, ...], why_not: str = "") -> End:
-    """1. done after quorum  2. the target is gone  3. what the signatures say. `why_not`: why nobody has to sign any more, or ""."""
+    """1. done after quorum  2. the target is gone  3. what the signatures say.
+
+    `why_not`: why nobody has to sign any more, or "".
+    """
     if seen.done and signed and state.phase is not Phase.REJECTED:
         return End(Outcome.EXECUTED, f"{listed(signed)} signed. Approved and executed.")
     if seen.gone and state.phase is not Phase.REJECTED:

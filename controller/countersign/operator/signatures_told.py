@@ -1,4 +1,6 @@
-"""Tells each reviewer of each signature in their name. Somebody else may have their key, or have shown them another text.
+"""Tells each reviewer of each signature in their name.
+
+Somebody else may have their key, or have shown them another text.
 
 The time of the last one stands in their status, so that teams see who no longer signs.
 """

@@ -1,7 +1,8 @@
 """Sends people messages about change requests.
 
-People who can sign learn that a request waits. Later, these people and the agent's sponsors learn how it ended. The condition `Told` lists who got
-a message. The operator writes it after sending, so after a change of the leader some people may get the last message twice.
+People who can sign learn that a request waits. Later, these people and the agent's sponsors learn
+how it ended. The condition `Told` lists who got a message. The operator writes it after sending, so
+after a change of the leader some people may get the last message twice.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -26,11 +27,17 @@ from countersign.resources.types import ChangeRequest, Reviewer
 CONDITION: Final = "Told"
 _NAMED: Final = 10
 _ALONE_FOR: Final = timedelta(minutes=10)
-"""How long people have to confirm their own changes before somebody hears of it. An agent with their login may wait for a tired finger."""
+"""How long people have to confirm their own changes before somebody hears of it.
+
+An agent with their login may wait for a tired finger.
+"""
 _OVERDUE: Final = timedelta(hours=1)
 """After this time without success, the request's status says who has no message yet."""
 _NEWS_FOR: Final = timedelta(minutes=5)
-"""People who never heard of a request only get a message about its end if that was so recently. So a new address gets no old messages."""
+"""People who never heard of a request only get a message about its end if that was so recently.
+
+So a new address gets no old messages.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +84,9 @@ class PeopleTold:
                 del self._tellings[name]
 
     def _tell(self, request: ChangeRequest, snapshot: Snapshot, book: AddressBook, now: datetime) -> None:
-        """Send one message for each stage: to the people who can sign, and after the decision also to the requester and the sponsors."""
+        """Send one message for each stage: to the people who can sign, and after the decision also
+        to the requester and the sponsors.
+        """
         name = request.meta.name
         status = self._statuses.current("changerequests", name, request.meta.uid)
         stage, before, telling = _stage(request, status), _told(status), self._tellings.get(name)
@@ -93,7 +102,8 @@ class PeopleTold:
             return
         news = unconfirmed(request, page) if confirmer and waits else news_of(request, status, self._reasons.get(name, ""), now, page)
         if telling is not None and telling.stage == stage:
-            telling.delivery.news = news  # send the newest text, since the agent may have added its reason
+            # Send the newest text, since the agent may have added its reason.
+            telling.delivery.news = news
             return
         has_heard = bool(before) or (telling is not None and not self._outbox.withdraw(telling.delivery))
         if not (has_heard or _is_news(status, now)):
@@ -107,14 +117,19 @@ class PeopleTold:
 
 
 def _able(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> tuple[Sequence[Reviewer], bool]:
-    """Everybody to tell, and whether the person who asked can confirm it alone. Then the others hear of it only if it is asked for again and again."""
+    """Everybody to tell, and whether the person who asked can confirm it alone.
+
+    Then the others hear of it only if it is asked for again and again.
+    """
     result = tally(request, snapshot, now=now, environments=environments_now(request, snapshot))
     names = result.eligible if not result.confirmer else (result.confirmer, *(result.eligible if request.round > 1 else ()))
     return [snapshot.reviewers[name] for name in names], bool(result.confirmer)
 
 
 def _is_news(status: JsonObject, now: datetime) -> bool:
-    """Whether people who have not heard of the request need a message: it waits, or people have just decided on it. An expired request is no news."""
+    """Whether people who have not heard of the request need a message: it waits, or people have
+    just decided on it. An expired request is no news.
+    """
     outcome = text(status, "outcome")
     since = next((text(each, "lastTransitionTime") for each in items(status, "conditions") if text(each, "type") == "Settled"), "")
     return outcome == Outcome.PENDING or (outcome != Outcome.EXPIRED and now - parse_time(since) <= _NEWS_FOR)
@@ -123,7 +138,8 @@ def _is_news(status: JsonObject, now: datetime) -> bool:
 def _stage(request: ChangeRequest, status: JsonObject) -> str:
     """The outcome to tell people; "" if the operator has not processed the request yet.
 
-    Only a deletion has a message of its own when it is made, which says how to undo it. One without `review` may have ended days ago, before an upgrade.
+    Only a deletion has a message of its own when it is made, which says how to undo it. One without
+    `review` may have ended days ago, before an upgrade.
     """
     outcome = text(status, "outcome") if "eligibleReviewers" in status else ""
     has_own_message = request.operation == "DELETE" and request.target.group != GROUP and "review" in status

@@ -1,6 +1,9 @@
-"""Says whether the target of a deletion is in use, from the objects around it. Pure: operator/impact.py reads them.
+"""Says whether the target of a deletion is in use, from the objects around it.
 
-A pod counts until it has ended, also if it is not ready: a broken service is just what an agent wants to delete and recreate.
+Pure: operator/impact.py reads them.
+
+A pod counts until it has ended, also if it is not ready: a broken service is just what an agent
+wants to delete and recreate.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -22,7 +25,11 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class Runner:
-    """A pod, or a workload that makes pods. `active`: it has not ended, and is neither stopped nor suspended. `owner`: the kind and name of a pod's workload."""
+    """A pod, or a workload that makes pods.
+
+    `active`: it has not ended, and is neither stopped nor suspended. `owner`: the kind and name of
+    a pod's workload.
+    """
 
     kind: str
     name: str
@@ -137,7 +144,8 @@ class Surroundings:
         active = [each for each in runners if each.active]
         if not active:
             return None
-        differing = {frozenset(each.labels.items()): each for each in active}.values()  # replicas have the same labels
+        # Replicas have the same labels.
+        differing = {frozenset(each.labels.items()): each for each in active}.values()
         doors = [door.name for door in self.services if any(map(door.selects, differing))]
         mounting = [each for each in active if each.claims]
         words = [

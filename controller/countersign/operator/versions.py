@@ -1,4 +1,6 @@
-"""Finds out whether a version without the table of rules is still there, or on its way back (docs/upgrade.md)."""
+"""Finds out whether a version without the table of rules is still there, or on its way back
+(docs/upgrade.md).
+"""
 
 from contextlib import suppress
 
@@ -9,7 +11,10 @@ from countersign.resources.names import ANNOTATION_ANSWERS, DOOR
 
 
 async def webhooks_are_older(api: Api, namespace: str) -> bool:
-    """The Deployment counts too: a rollback changes it seconds before an older pod is ready. Raises ApiError."""
+    """The Deployment counts too: a rollback changes it seconds before an older pod is ready.
+
+    Raises ApiError.
+    """
     try:
         deployment = await api.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{WEBHOOK_SERVICE}")
     except NotFoundError:
@@ -22,7 +27,10 @@ async def webhooks_are_older(api: Api, namespace: str) -> bool:
 
 
 async def configuration_is_older(api: Api) -> bool:
-    """Whether the stored configuration asks about agents, but not about the table. Raises ApiError."""
+    """Whether the stored configuration asks about agents, but not about the table.
+
+    Raises ApiError.
+    """
     with suppress(NotFoundError):
         hooks = items(await api.get(f"{root_of('ValidatingWebhookConfiguration')}/{CONFIGURATION}"), "webhooks")
         clients = [str(hook.get("clientConfig")) for hook in hooks if text(hook, "name").startswith("agents-")]

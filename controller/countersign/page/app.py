@@ -1,4 +1,7 @@
-"""The page on which reviewers read change requests, and sign them with a passkey (docs/page.md). It decides nothing."""
+"""The page on which reviewers read change requests, and sign them with a passkey (docs/page.md).
+
+It decides nothing.
+"""
 
 import logging
 from base64 import b64encode
@@ -60,19 +63,27 @@ class Signed(Touch):
 
 
 def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, ready: Callable[[], str]) -> FastAPI:
-    """The page's application, for an `http.server.Server`. `local`: the port for those who may only look. `ready`: why it knows nothing yet, or ""."""
+    """The page's application, for an `http.server.Server`.
+
+    `local`: the port for those who may only look. `ready`: why it knows nothing yet, or "".
+    """
     app = FastAPI(docs_url=None, redoc_url=None, openapi_url=None, telemetry={"tracing": False, "metrics": False, "logs": False})
     app.add_middleware(Border, host=host, local=local, clock=clock)
     views = Views(book, clock, host)
 
     def reader(request: Request) -> str | None:
-        """The name of the Reviewer who looks, "" for somebody at a forwarded port, None for anybody else."""
+        """The name of the Reviewer who looks, "" for somebody at a forwarded port, None for anybody
+        else.
+        """
         if request.state.local:
             return ""
         return session.who(book, host, request.cookies.get(_COOKIE, ""), clock.now()) or None
 
     def closed(request: Request) -> Response:
-        """Browsers keep a strict cookie back when a link in a message leads here. So the page first comes back to itself."""
+        """Browsers keep a strict cookie back when a link in a message leads here.
+
+        So the page first comes back to itself.
+        """
         if request.headers.get("sec-fetch-site") == "cross-site" and _COOKIE not in request.cookies:
             return views.show("again.html")
         at = render_time(clock.now())
@@ -105,7 +116,10 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
 
     @app.get("/registered")
     async def registered(fingerprint: _Search) -> Response:
-        """For the browser that has made a passkey, and cannot sign in yet. It does not say whose the passkey is."""
+        """For the browser that has made a passkey, and cannot sign in yet.
+
+        It does not say whose the passkey is.
+        """
         return JSONResponse(any(passkey.key.fingerprint == fingerprint for passkey in book.passkeys(clock.now())))
 
     @app.get("/happened")
@@ -189,7 +203,10 @@ def _explain_errors(app: FastAPI, views: Views) -> None:
 
     @app.exception_handler(HTTPException)
     async def unknown(request: Request, error: HTTPException) -> Response:
-        """An address that the page does not have. Browsers name HTML first; programs get FastAPI's JSON."""
+        """An address that the page does not have.
+
+        Browsers name HTML first; programs get FastAPI's JSON.
+        """
         if "text/html" not in request.headers.get("accept", ""):
             return await http_exception_handler(request, error)
         return views.show("fault.html", error.status_code, fault="There is no such page.")

@@ -1,4 +1,6 @@
-"""What the page knows from its watches: each change request in a few words, those that wait in more, and who may sign in."""
+"""What the page knows from its watches: each change request in a few words, those that wait in
+more, and who may sign in.
+"""
 
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
@@ -14,11 +16,17 @@ from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_k
 
 T = TypeVar("T")
 
-_SHOWN_LINES: Final = 2  # of a change: a list shows a request only if it has one. Of our own settings all lines count (`fits_a_list`)
+# Of a change: a list shows a request only if it has one. Of our own settings all lines count
+# (`fits_a_list`).
+_SHOWN_LINES: Final = 2
 
 
 class Entry(NamedTuple):
-    """One change request. `asked_by`: the agents, or the username. `signed`: for each signature that counts, who and when. `kept`: the status's sentence."""
+    """One change request.
+
+    `asked_by`: the agents, or the username. `signed`: for each signature that counts, who and when.
+    `kept`: the status's sentence.
+    """
 
     name: str
     created: str
@@ -35,9 +43,12 @@ class Entry(NamedTuple):
 
 
 class Passkey(NamedTuple):
-    """One that a Reviewer has registered for this page. `confirms`: for the person's own changes alone.
+    """One that a Reviewer has registered for this page.
 
-    `last_signed`: when the person last signed, with any of their keys. It shows who is still there before somebody renews a passkey.
+    `confirms`: for the person's own changes alone.
+
+    `last_signed`: when the person last signed, with any of their keys. It shows who is still there
+    before somebody renews a passkey.
     """
 
     reviewer: str
@@ -49,7 +60,10 @@ class Passkey(NamedTuple):
 
 
 class Filter(NamedTuple):
-    """What to show of the ended requests; "" is everything. `day`: as in 2026-11-22, UTC. `person`: asked, runs the agent, or signed."""
+    """What to show of the ended requests; "" is everything.
+
+    `day`: as in 2026-11-22, UTC. `person`: asked, runs the agent, or signed.
+    """
 
     agent: str = ""
     person: str = ""
@@ -127,7 +141,10 @@ class Book:
         return self._entries.get(name)
 
     def waiting(self) -> Sequence[JsonObject]:
-        """The requests that people can sign, each in its latest round. The same list as before if nothing has changed."""
+        """The requests that people can sign, each in its latest round.
+
+        The same list as before if nothing has changed.
+        """
         if self._latest is None:
             self._latest = list(latest_rounds(list(self._waiting.values())).values())
         return self._latest
@@ -167,7 +184,10 @@ def _namespace(target: JsonObject) -> str:
 
 
 def _short(document: JsonObject) -> JsonObject:
-    """What a list needs of a request that waits. Its statement and its names of people are most of it, and these are the same for many."""
+    """What a list needs of a request that waits.
+
+    Its statement and its names of people are most of it, and these are the same for many.
+    """
     spec, status = mapping(document, "spec"), mapping(document, "status")
     lines = items(spec, "change", "lines")
     change = {**mapping(spec, "change"), "lines": lines if text(spec, "target", "group") == GROUP else lines[:_SHOWN_LINES]}

@@ -1,4 +1,7 @@
-"""What every request to the page must pass, and what every answer says to browsers. The page shows what people sign, so it is worth attacking."""
+"""What every request to the page must pass, and what every answer says to browsers.
+
+The page shows what people sign, so it is worth attacking.
+"""
 
 import re
 from http import HTTPStatus
@@ -12,7 +15,10 @@ from countersign.kube.api import Clock
 MOST_BYTES: Final = 64 * 1024
 """Of one request: 100 names and a comment fit."""
 _EACH_SECOND: Final = 10
-"""How many signatures all people together may send, on average. Verifying one takes a millisecond at most."""
+"""How many signatures all people together may send, on average.
+
+Verifying one takes a millisecond at most.
+"""
 _AT_ONCE: Final = 50
 
 _HEADERS: Final = {
@@ -38,7 +44,10 @@ _LOCAL: Final = ("localhost", "127.0.0.1", "[::1]")
 
 
 class Border:
-    """`local`: the port at which `kubectl port-forward` arrives. There people can look, and nobody signs."""
+    """`local`: the port at which `kubectl port-forward` arrives.
+
+    There people can look, and nobody signs.
+    """
 
     def __init__(self, app: ASGIApp, *, host: str, local: int, clock: Clock) -> None:
         self._app, self._host, self._local, self._clock = app, host, local, clock

@@ -1,4 +1,8 @@
-"""Who is looking at the page. People sign in by a passkey, and the cookie is that signature: nothing is kept here, and it ends with the key."""
+"""Who is looking at the page.
+
+People sign in by a passkey, and the cookie is that signature: nothing is kept here, and it ends
+with the key.
+"""
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from datetime import datetime, timedelta
@@ -32,7 +36,9 @@ def challenge(host: str, at: str) -> bytes:
 
 
 def begin(book: Book, host: str, at: str, answer: Answer, now: datetime) -> str:
-    """The cookie of the person who signed; "" if nobody's passkey did, or if it was too long ago."""
+    """The cookie of the person who signed; "" if nobody's passkey did, or if it was too long
+    ago.
+    """
     try:
         if not abs(now - parse_time(at)) <= _FRESH:
             return ""

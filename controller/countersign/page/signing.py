@@ -1,4 +1,7 @@
-"""Turns one touch of a passkey into Approvals. The webhook checks each of them, and the operator counts them."""
+"""Turns one touch of a passkey into Approvals.
+
+The webhook checks each of them, and the operator counts them.
+"""
 
 import asyncio
 import logging
@@ -38,7 +41,10 @@ class SigningError(CountersignError):
 
 
 def to_sign(requests: Sequence[JsonObject]) -> str:
-    """The exact text: the statement of one request, or a list of several. Raises CountersignError if a statement is forged."""
+    """The exact text: the statement of one request, or a list of several.
+
+    Raises CountersignError if a statement is forged.
+    """
     return _text(requests)[0]
 
 
@@ -72,9 +78,12 @@ class Desk:
     async def sign(
         self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict, comment: str, answer: Answer, *, as_list: bool = False
     ) -> str:
-        """Sign for all of them. Returns what happens next, in a sentence. Raises SigningError and ApiError.
+        """Sign for all of them.
 
-        `as_list`: the passkey has signed a list, even if the person has left out all requests but one.
+        Returns what happens next, in a sentence. Raises SigningError and ApiError.
+
+        `as_list`: the passkey has signed a list, even if the person has left out all requests but
+        one.
         """
         text, lines = _text(await self.read(names), as_list=as_list)
         confirms = verdict is ReviewerVerdict.CONFIRM
@@ -118,7 +127,8 @@ class Desk:
         while not all(self._is_counted(name, reviewer, verdict) for name in names) and self._clock.monotonic() < end:  # noqa: ASYNC110  # a moment, mostly
             await asyncio.sleep(_POLL)
         counted = [entry for name in names if (entry := self._book.entry(name)) and self._is_counted(name, reviewer, verdict)]
-        messages = {entry.outcome: entry.message for entry in counted}  # of those with one outcome they differ in seconds
+        # Of those with one outcome they differ in seconds.
+        messages = {entry.outcome: entry.message for entry in counted}
         return " ".join(messages.values()) or "Signed. The operator has not counted it yet: look again in a moment."
 
     def _is_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:

@@ -1,4 +1,7 @@
-"""Makes HTML of what the page knows. All text is escaped, and text from strangers cannot reverse or hide other text."""
+"""Makes HTML of what the page knows.
+
+All text is escaped, and text from strangers cannot reverse or hide other text.
+"""
 
 import hashlib
 from base64 import b64encode
@@ -91,7 +94,10 @@ class Views:
         return HTMLResponse(self._templates.get_template(template).render(**parts), status)
 
     def groups(self, me: str, search: str = "") -> Sequence[Sequence[JsonObject]]:
-        """What waits for this person: each group can be read and signed at once. The gravest come first."""
+        """What waits for this person: each group can be read and signed at once.
+
+        The gravest come first.
+        """
         waiting = self._book.waiting()
         if waiting is not self._waiting:
             self._waiting = waiting
@@ -140,7 +146,10 @@ class Views:
         )
 
     def requests(self, me: str, found: Sequence[JsonObject]) -> Response:
-        """One request, or several that one signature covers. Raises CountersignError if a statement is forged."""
+        """One request, or several that one signature covers.
+
+        Raises CountersignError if a statement is forged.
+        """
         now, first = self._clock.now(), found[0]
         outcomes = set(map(outcome_of, found))
         signed = all(me in signers_of(request) for request in found)
@@ -177,7 +186,9 @@ class Views:
         )
 
     def states(self, me: str, names: Sequence[str]) -> JsonObject:
-        """For each request that still exists: its version, its message, and whether this person can still sign it, and reject it."""
+        """For each request that still exists: its version, its message, and whether this person can
+        still sign it, and reject it.
+        """
         return {
             entry.name: {
                 "version": entry.version,

@@ -1,6 +1,8 @@
-"""Changes after which a controller deletes data: disks, snapshots, a StatefulSet's claims, and objects with a new owner.
+"""Changes after which a controller deletes data: disks, snapshots, a StatefulSet's claims, and
+objects with a new owner.
 
-Agents may not make them (rules/table.py). People who are held back need signatures for some (policies/webhooks.py).
+Agents may not make them (rules/table.py). People who are held back need signatures for some
+(policies/webhooks.py).
 """
 
 from typing import Final
@@ -22,7 +24,10 @@ def set_to_delete(policy: str) -> Term:
 
 
 def is_new_owner(owner: Term) -> Term:
-    """The garbage collector changes `blockOwnerDeletion` and `controller`. Neither makes another owner, nor does the version."""
+    """The garbage collector changes `blockOwnerDeletion` and `controller`.
+
+    Neither makes another owner, nor does the version.
+    """
 
     def same(old: Term) -> Term:
         others = (~old.at(member).equals(owner.at(member)) for member in ("kind", "name", "uid"))
@@ -45,6 +50,11 @@ LOSES_DISK: Final = set_to_delete(_RECLAIM)
 LOSES_CLAIM: Final = either(*(changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))) & (
     OLD.has("spec.claimRef") | deletes(NEW, _RECLAIM)
 )
-"""Kubernetes releases a volume whose claimRef names no claim, and applies its reclaim policy (pv_controller.go, syncVolume)."""
+"""Kubernetes releases a volume whose claimRef names no claim, and applies its reclaim policy
+(pv_controller.go, syncVolume).
+"""
 LOSES_REPLICAS: Final = _first(OLD).below(_first(NEW)) | _end(NEW).below(_end(OLD))
-"""A StatefulSet loses replicas at its beginning or at its end. Their claims may go with them (KEP-1847)."""
+"""A StatefulSet loses replicas at its beginning or at its end.
+
+Their claims may go with them (KEP-1847).
+"""

@@ -1,7 +1,8 @@
 """Keeps agents from emptying protected objects instead of deleting them (hardened profile).
 
-Daily work is allowed: scaling to one, deleting by name, replacing. An agent may also empty its own work (`ownWork`),
-which it may delete anyway. Some ways to empty an object look like ordinary work (evictions, rates, suspended Jobs): detect those by monitoring.
+Daily work is allowed: scaling to one, deleting by name, replacing. An agent may also empty its own
+work (`ownWork`), which it may delete anyway. Some ways to empty an object look like ordinary work
+(evictions, rates, suspended Jobs): detect those by monitoring.
 """
 
 from collections.abc import Sequence
@@ -71,13 +72,16 @@ def _workloads(site: Site, shards: Sequence[Shard], environments: Sequence[Prote
     return policy(site, NAME, spec)
 
 
-# The most characters that environments may add to one expression: the API server takes seconds to compile 30,000. With more characters,
-# every namespace counts as held, and the strictest `ownWork` of all environments applies.
+# The most characters that environments may add to one expression: the API server takes seconds to
+# compile 30,000. With more characters, every namespace counts as held, and the strictest `ownWork`
+# of all environments applies.
 _ROOM: Final = 16_000
 
 
 def _held(site: Site, environments: Sequence[ProtectedEnvironment]) -> str:
-    """CEL: whether an environment holds the namespace, and the namespace is not the agent's own work. Objects without a namespace are always held."""
+    """CEL: whether an environment holds the namespace, and the namespace is not the agent's own
+    work. Objects without a namespace are always held.
+    """
     inside = [every(covers(environment, _NAMESPACE), negated(_own_work(site, environment.own_work))) for environment in environments]
     exact = some(f"{_NAMESPACE} == null", some(*inside))
     if len(exact) <= _ROOM:
@@ -88,27 +92,37 @@ def _held(site: Site, environments: Sequence[ProtectedEnvironment]) -> str:
 
 
 def _own_work(site: Site, bound: timedelta | None) -> str:
-    """CEL: whether the agent created the namespace recently. CEL has no clock, so the operator updates the time every 15 minutes."""
+    """CEL: whether the agent created the namespace recently.
+
+    CEL has no clock, so the operator updates the time every 15 minutes.
+    """
     if bound is None or site.now is None or not site.mutating:
         return FALSE
     since = site.now - bound
     return every(
         f'{_NAMESPACE}.metadata.?annotations[?{literal(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
-        # At run time this is a text, although its declared type is a timestamp (k8s.io/apiserver pkg/admission/plugin/cel/compile.go).
+        # At run time this is a text, although its declared type is a timestamp (k8s.io/apiserver
+        # pkg/admission/plugin/cel/compile.go).
         f"timestamp(dyn({_NAMESPACE}.metadata.creationTimestamp)) >= timestamp({literal(since.strftime('%Y-%m-%dT%H:%M:%SZ'))})",
     )
 
 
 def _collection() -> str:
-    """CEL: whether this is a deletecollection. The API server asks about each object then, and the request has no name."""
+    """CEL: whether this is a deletecollection.
+
+    The API server asks about each object then, and the request has no name.
+    """
     return every(operation("DELETE"), 'request.?name.orValue("") == ""')
 
 
 def _to_zero() -> str:
-    """CEL: whether the request scales an object of any kind to zero, by `scale` (which leaves 0 out) or in the object itself."""
+    """CEL: whether the request scales an object of any kind to zero, by `scale` (which leaves 0
+    out) or in the object itself.
+    """
     scale = every(has_subresource("scale"), f"{_replicas('oldObject', '0')} > 0", f"{_replicas('object', '0')} == 0")
     whole = every(has_subresource(), f"{_replicas('oldObject', '-1')} > 0", f"{_replicas('object', '-1')} == 0")
-    signed_for = every('request.resource.group == "apps"', resource_in([kind.resource for kind in SCALED]))  # by the webhook
+    # By the webhook.
+    signed_for = every('request.resource.group == "apps"', resource_in([kind.resource for kind in SCALED]))
     return every(operation("UPDATE"), some(scale, whole), negated(signed_for))
 
 
@@ -120,7 +134,9 @@ def _replicas(tree: str, absent: str) -> str:
 
 
 def _no_minimum() -> str:
-    """CEL: whether the request writes an autoscaler that may scale to zero (the feature HPAScaleToZero), or pauses one of KEDA's at zero."""
+    """CEL: whether the request writes an autoscaler that may scale to zero (the feature
+    HPAScaleToZero), or pauses one of KEDA's at zero.
+    """
     kind = every(operation("CREATE", "UPDATE"), 'request.resource.group == "autoscaling"', resource_in(["horizontalpodautoscalers"]))
     paused, before = (f'{tree}.metadata.?annotations[?{literal(_PAUSED)}].orValue("") == "0"' for tree in ("object", "oldObject"))
     keda = every(operation("CREATE", "UPDATE"), 'request.resource.group == "keda.sh"', resource_in(["scaledobjects"]))
@@ -131,7 +147,9 @@ def _no_minimum() -> str:
 
 
 def _definitions(site: Site, shards: Sequence[Shard]) -> list[Guard]:
-    """Removing a version or a property from a definition hides or empties all objects of that kind at once."""
+    """Removing a version or a property from a definition hides or empties all objects of that kind
+    at once.
+    """
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": constraints(Rule("apiextensions.k8s.io", ["customresourcedefinitions"], ["UPDATE"])),

@@ -1,6 +1,8 @@
-"""The webhook configuration `countersign-history`: which changes the API server shows to the history (docs/undo.md).
+"""The webhook configuration `countersign-history`: which changes the API server shows to the
+history (docs/undo.md).
 
-Ordinary work passes while no webhook answers. Only what people have signed away waits for one: the exception to invariant 9.
+Ordinary work passes while no webhook answers. Only what people have signed away waits for one: the
+exception to invariant 9.
 """
 
 from collections.abc import Collection, Sequence
@@ -36,14 +38,20 @@ _LABELLED: Final = {
     "apps": ("daemonsets", "deployments", "replicasets", "statefulsets"),
     "batch": ("cronjobs", "jobs"),
 }
-"""Busy kinds on which each write of an agent has its label. A selector costs others next to nothing, unlike a condition."""
+"""Busy kinds on which each write of an agent has its label.
+
+A selector costs others next to nothing, unlike a condition.
+"""
 _SCALES: Final = Rule("apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"])
 _WRITES: Final = ("CREATE", "UPDATE")
 
 
 @dataclass(frozen=True, slots=True)
 class SignedAway:
-    """`namespaces`: names. `owners`: the UIDs of other targets; `around`: their namespaces, "" for the cluster."""
+    """`namespaces`: names.
+
+    `owners`: the UIDs of other targets; `around`: their namespaces, "" for the cluster.
+    """
 
     namespaces: frozenset[str] = frozenset()
     owners: frozenset[str] = frozenset()
@@ -51,19 +59,27 @@ class SignedAway:
 
 
 def path_for(snapshot: Snapshot, own_namespace: str) -> str:
-    """It contains the UID of the store. So a pod without rights in the cluster cannot post made-up changes."""
+    """It contains the UID of the store.
+
+    So a pod without rights in the cluster cannot post made-up changes.
+    """
     store = snapshot.namespaces.get(store_of(own_namespace))
     return f"{PATH}/{store.meta.uid}" if store else ""
 
 
 def history_configuration(site: Site, owner_uid: str, entries: Sequence[Json]) -> Json:
-    """It has an owner of its own, so that it goes when people roll back to a chart without a history."""
+    """It has an owner of its own, so that it goes when people roll back to a chart without a
+    history.
+    """
     made = configuration(site, entries).body
     return {**made, "metadata": {**made["metadata"], "name": NAME, "ownerReferences": [{**owner_reference(owner_uid), "name": NAME}]}}
 
 
 def leads_to_us(site: Site) -> str:
-    """CEL: each entry of the written configuration calls our webhook. It is sent Secrets, so no mutating policy may turn it elsewhere."""
+    """CEL: each entry of the written configuration calls our webhook.
+
+    It is sent Secrets, so no mutating policy may turn it elsewhere.
+    """
     if site.webhook_url:
         ours = f'hook.clientConfig.?url.orValue("").startsWith({literal(client(site, "/")["url"])})'
     else:
@@ -76,7 +92,10 @@ def leads_to_us(site: Site) -> str:
 def keeping_entries(
     site: Site, shards: Sequence[Shard], served: Collection[str], signed: SignedAway, *, path: str, holds_people: bool
 ) -> list[Json]:
-    """`served`: the cluster's API groups. A rule for all groups would make every Lease, Event and access review pay for our conditions."""
+    """`served`: the cluster's API groups.
+
+    A rule for all groups would make every Lease, Event and access review pay for our conditions.
+    """
     groups = sorted({*served} - UNSEEN_GROUPS)
     deleted = _rules(CORE, groups, ["DELETE"])
     plain = _rules([each for each in CORE if each not in _LABELLED[""]], [each for each in groups if each not in _LABELLED], _WRITES)
@@ -130,7 +149,9 @@ def _signed_away(site: Site, groups: Sequence[str], signed: SignedAway) -> list[
 
 
 def discarding_entry(site: Site) -> Json:
-    """Where people are held back, ending what is kept needs the same signatures as a deletion (decision/coverage.py)."""
+    """Where people are held back, ending what is kept needs the same signatures as a deletion
+    (decision/coverage.py).
+    """
     is_kept = some(*(f"{literal(label)} in oldObject.metadata.?labels.orValue({{}})" for label in (LABEL_KEPT, LABEL_HISTORY)))
     notes = (f"metadata.?annotations[{literal(note)}]" for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEAD, ANNOTATION_UNUSED))
     parts = ("?data", "?binaryData", "metadata.?labels", "metadata.?ownerReferences", *notes)

@@ -1,7 +1,9 @@
-"""Guards the volumes that Countersign keeps after an approved deletion (docs/rules.md, What is kept).
+"""Guards the volumes that Countersign keeps after an approved deletion (docs/rules.md, What is
+kept).
 
-Deleting such a volume would leave its disk in the cloud for good, since the storage driver deletes a disk only when its volume's policy says so.
-The operator may change only those fields of people's volumes that it needs to keep them.
+Deleting such a volume would leave its disk in the cloud for good, since the storage driver deletes
+a disk only when its volume's policy says so. The operator may change only those fields of people's
+volumes that it needs to keep them.
 """
 
 from collections.abc import Sequence
@@ -19,7 +21,10 @@ NAME: Final = "countersign-kept"
 _LABEL: Final = Mark("labels", LABEL_KEPT)
 _NOTE: Final = Mark("annotations", ANNOTATION_KEPT)
 _SPEC: Final = ("accessModes", "capacity", "mountOptions", "nodeAffinity", "storageClassName", "volumeAttributesClassName", "volumeMode")
-"""The fields that the operator may not change. It may change the policy and the claim. The API server lets nobody change the disk."""
+"""The fields that the operator may not change.
+
+It may change the policy and the claim. The API server lets nobody change the disk.
+"""
 
 _CLAIM: Final = ("apiVersion", "fieldPath", "kind", "name", "namespace")
 _KEPT: Final = "Countersign keeps this volume, so that people can undo the deletion of its claim. Deleting the volume would leave its disk in the cloud for good."

@@ -1,12 +1,15 @@
 """One mutating and one validating policy for all marks (policies/marks.py).
 
-The first labels what agents write, of the kinds that run something, hold data or grant rights, and corrects the other marks. The second refuses
-marks that are still wrong. It also writes the agent's name into the audit log, since deletions and `kubectl exec` cannot carry a label.
-Writes to all other kinds match neither, since each matching policy slows a request down by a few percent.
+The first labels what agents write, of the kinds that run something, hold data or grant rights, and
+corrects the other marks. The second refuses marks that are still wrong. It also writes the agent's
+name into the audit log, since deletions and `kubectl exec` cannot carry a label. Writes to all
+other kinds match neither, since each matching policy slows a request down by a few percent.
 
-Other guards select agents' writes by the label (`marked`). So the API server refuses a write that cannot be labelled.
+Other guards select agents' writes by the label (`marked`). So the API server refuses a write that
+cannot be labelled.
 
-An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not show one as a change.
+An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not
+show one as a change.
 """
 
 from collections.abc import Iterable, Sequence
@@ -80,7 +83,9 @@ def label_policies(
 
 
 def identities_of(whom: str, shards: Sequence[Shard]) -> list[Json]:
-    """Variables that end in `whom`: the names of the identities that match the asker of these shards."""
+    """Variables that end in `whom`: the names of the identities that match the asker of these
+    shards.
+    """
     parts, found = [], []
     for index, shard in enumerate(shards):
         if shard.named:
@@ -102,7 +107,8 @@ def _validating(
     environments: Sequence[ProtectedEnvironment],
 ) -> list[Guard]:
     always = [Rule("", NAMESPACES, _WRITES), Rule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES)]
-    # An update of the status can change annotations too. Agents may not update these statuses (rules/table.py).
+    # An update of the status can change annotations too. Agents may not update these statuses
+    # (rules/table.py).
     statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in NOTED if marks.noting_people(environments)]
     rules = [*always, *rules_for(kinds, [*_WRITES, "DELETE"]), *rules_for(statuses, ["UPDATE"]), *(_CANNOT_CARRY_LABEL if kinds else ())]
     noted = f"has(object.metadata) && {marks.CREATOR.now} != ''"
@@ -144,7 +150,8 @@ def _mutating(
 ) -> list[Guard]:
     # A label has at most 63 characters, and a letter or digit at its end.
     label = 'variables.agents[0].find("^.{0,62}[A-Za-z0-9]")'
-    # This is no match condition: the API server would then not run the policy again after a later policy has changed the object.
+    # This is no match condition: the API server would then not run the policy again after a later
+    # policy has changed the object.
     writer = f'variables.agent && !has(request.subResource) && !({_changes_nothing()}) ? {label} : ""'
     patch = f"({_patch('labels')}) + ({_patch('annotations')}) + ({_keep_finalizers()})"
     spec = {
@@ -159,7 +166,10 @@ def _mutating(
 
 
 def _patch(member: str) -> str:
-    """CEL: the JSON patch to the labels or annotations in the variable of that name. It is empty if they are right already."""
+    """CEL: the JSON patch to the labels or annotations in the variable of that name.
+
+    It is empty if they are right already.
+    """
     wanted, there = f"variables.{member}", f"object.metadata.?{member}.orValue({{}})"
     path = f'"/metadata/{member}/" + jsonpatch.escapeKey(key)'
     return (
@@ -171,7 +181,10 @@ def _patch(member: str) -> str:
 
 
 def _changes_nothing() -> str:
-    """CEL: whether an update changes nothing that a client can write. It may remove our label and our note, as Terraform's plans do."""
+    """CEL: whether an update changes nothing that a client can write.
+
+    It may remove our label and our note, as Terraform's plans do.
+    """
     return every(
         operation("UPDATE"),
         'object.all(key, key == "metadata" || (key in oldObject && object[key] == oldObject[key]))',
@@ -188,9 +201,11 @@ def _same_but_for(member: str, ours: str) -> tuple[str, str]:
 
 
 def _keep_finalizers() -> str:
-    """CEL: a JSON patch that keeps an object's finalizers when a client replaces the object from a file without finalizers.
+    """CEL: a JSON patch that keeps an object's finalizers when a client replaces the object from a
+    file without finalizers.
 
-    There is no patch while the object is being deleted: then the client removes finalizers deliberately, and rules/table.py refuses that.
+    There is no patch while the object is being deleted: then the client removes finalizers
+    deliberately, and rules/table.py refuses that.
     """
     lacks = every(
         'variables.writer != ""',

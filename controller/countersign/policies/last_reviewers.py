@@ -1,6 +1,8 @@
-"""Warns people who delete a Reviewer, or remove all keys of one, if too few people are left to sign for a new Reviewer.
+"""Warns people who delete a Reviewer, or remove all keys of one, if too few people are left to sign
+for a new Reviewer.
 
-The policy (policies/leaving.py) refuses nothing, since people must be able to remove a leaked key at once. It also works while the webhook is down.
+The policy (policies/leaving.py) refuses nothing, since people must be able to remove a leaked key
+at once. It also works while the webhook is down.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,15 +22,21 @@ _NAME: Final = "oldObject.metadata.name"
 
 
 def is_stuck(required: int, able: int, registered: int) -> bool:
-    """Whether nobody can register a new Reviewer once registration is closed. `able`: how many of the `registered` people can sign.
+    """Whether nobody can register a new Reviewer once registration is closed.
 
-    The person who asks for a registration cannot sign for it, so there must be one person more than the environment requires.
+    `able`: how many of the `registered` people can sign.
+
+    The person who asks for a registration cannot sign for it, so there must be one person more than
+    the environment requires.
     """
     return able < required or able == required == registered
 
 
 def last_reviewer_warning(environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> tuple[Json, Json]:
-    """A variable, and the validation that needs it. `reviewers` have only keys that have not expired."""
+    """A variable, and the validation that needs it.
+
+    `reviewers` have only keys that have not expired.
+    """
     no_key = every(resource_in(["reviewers"]), some(operation("DELETE"), "object.?spec.keys.orValue([]).size() == 0"))
     # The map is never empty, so that CEL can tell its type.
     return variable("warnings", text_map({"": "", **_warnings(environments, reviewers)})), {
@@ -39,7 +47,10 @@ def last_reviewer_warning(environments: Sequence[ProtectedEnvironment], reviewer
 
 
 def _warnings(environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> Mapping[str, str]:
-    """The warning for each Reviewer, by name. Each warning continues a sentence that begins with "without bob,"."""
+    """The warning for each Reviewer, by name.
+
+    Each warning continues a sentence that begins with "without bob,".
+    """
     default = next((each for each in environments if each.meta.name == DEFAULT_ENVIRONMENT), None)
     if default is not None and default.registration is not Registration.CLOSED:
         return {}

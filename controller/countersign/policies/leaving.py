@@ -1,8 +1,10 @@
-"""The policy that warns, also in the API server's audit log: a namespace leaves an environment, or the last reviewers go.
+"""The policy that warns, also in the API server's audit log: a namespace leaves an environment, or
+the last reviewers go.
 
-Under `protectFrom: Agents`, people may change these labels, and the API server does not ask the webhook. But a mutating policy or webhook
-could have removed a label from a person's update. Validation sees the object after these mutations, so this policy warns everybody.
-It refuses nothing, and works without our processes.
+Under `protectFrom: Agents`, people may change these labels, and the API server does not ask the
+webhook. But a mutating policy or webhook could have removed a label from a person's update.
+Validation sees the object after these mutations, so this policy warns everybody. It refuses
+nothing, and works without our processes.
 """
 
 from collections.abc import Iterable, Sequence
@@ -20,13 +22,18 @@ from countersign.resources.types import Mode, ProtectedEnvironment, Reviewer
 NAME: Final = "countersign-leaving"
 _OLD: Final = "oldObject.metadata.?labels.orValue({})"
 _NEW: Final = "object.metadata.?labels.orValue({})"
-_ROOM: Final = 8_000  # characters for the expression: the API server takes seconds to compile 30,000, and refuses 100,000
+# Characters for the expression: the API server takes seconds to compile 30,000, and refuses
+# 100,000.
+_ROOM: Final = 8_000
 
 
 def leaving_policies(
     site: Site, environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer], *, agents: bool
 ) -> list[Guard]:
-    """The policy always exists, even while no environment selects by labels. `agents`: whether any is registered."""
+    """The policy always exists, even while no environment selects by labels.
+
+    `agents`: whether any is registered.
+    """
     selecting = [each for each in environments if not each.selector.is_empty]
     exact = _exactly(selecting)
     left, what = (exact, "takes") if len(exact) <= _ROOM else (_roughly(selecting), "may take")
@@ -74,7 +81,9 @@ def _exactly(environments: Iterable[ProtectedEnvironment]) -> str:
 
 
 def _roughly(environments: Iterable[ProtectedEnvironment]) -> str:
-    """CEL: the environments of the namespace, as the operator has noted them, if the change concerns a label that any environment selects by."""
+    """CEL: the environments of the namespace, as the operator has noted them, if the change
+    concerns a label that any environment selects by.
+    """
     keys = sorted({key for each in environments for key in _keys(each)})
     changed = f"{literals(keys)}.exists(key, {_OLD}[?key] != {_NEW}[?key])"
     noted = f'oldObject.metadata.?annotations[{literal(ANNOTATION_ENVIRONMENTS)}].orValue("its environments")'

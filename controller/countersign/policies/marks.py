@@ -1,11 +1,15 @@
-"""Our marks on other people's objects, in CEL: what each should be, and what is refused if it is not. policies/label.py makes the policies.
+"""Our marks on other people's objects, in CEL: what each should be, and what is refused if it is
+not. policies/label.py makes the policies.
 
 - The label `protected` on namespaces: our namespaceSelectors read it.
-- The annotation `created-by`: people and agents may delete their own recent work (decision/own_work.py).
-- The labels of agents and people. Without one, `created-by` was never checked, and counts for nothing.
+- The annotation `created-by`: people and agents may delete their own recent work
+  (decision/own_work.py).
+- The labels of agents and people. Without one, `created-by` was never checked, and counts for
+  nothing.
 
-Backups, files and controllers bring old marks along, or lack them. Nobody intends that, so the API server corrects the marks. It refuses a
-request only if they are still wrong: below Kubernetes 1.36, or after somebody's mutating policy or webhook.
+Backups, files and controllers bring old marks along, or lack them. Nobody intends that, so the API
+server corrects the marks. It refuses a request only if they are still wrong: below Kubernetes 1.36,
+or after somebody's mutating policy or webhook.
 """
 
 from collections.abc import Sequence
@@ -25,7 +29,10 @@ from countersign.resources.types import Mode, Protect, ProtectedEnvironment, Pro
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A label or an annotation: `member` says which. `now` and `before` are CEL for its text, "" where it is absent."""
+    """A label or an annotation: `member` says which.
+
+    `now` and `before` are CEL for its text, "" where it is absent.
+    """
 
     member: str
     key: str
@@ -50,7 +57,9 @@ _ACCOUNTS: Final = Mark("labels", LABEL_ACCOUNTS)
 
 IS_NAMESPACE: Final = 'request.resource.resource == "namespaces" && request.resource.group == ""'
 _CREATES: Final = 'request.operation == "CREATE"'
-_ROOM: Final = 16_000  # the most characters that environments may add; with more, people's objects get a note in every namespace
+# The most characters that environments may add; with more, people's objects get a note in every
+# namespace.
+_ROOM: Final = 16_000
 _OWNED: Final = (
     "Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without signatures. "
     "Leave metadata.ownerReferences out."
@@ -74,7 +83,10 @@ VARIABLES: Final = (
 
 
 def noting_people(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEnvironment]:
-    """The environments in which people's objects get marks. Elsewhere, Countersign writes nothing on them."""
+    """The environments in which people's objects get marks.
+
+    Elsewhere, Countersign writes nothing on them.
+    """
     return [each for each in environments if _holds_people(each) and each.protect is Protect.EVERYTHING and each.own_work]
 
 
@@ -98,7 +110,8 @@ def wanted(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Jso
     in_held = f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _ROOM else TRUE})"
     anywhere = TRUE if any(map(_holds_people, environments)) else FALSE
     by_operator = f"{USERNAME} == {literal(site.operator)}"
-    # A client that sends a file sends no UID. Terraform changes the stored object instead: it may remove the note, so that its plan is empty.
+    # A client that sends a file sends no UID. Terraform changes the stored object instead: it may
+    # remove the note, so that its plan is empty.
     stays = 'variables.isNamespace || variables.sent != "" || !has(object.metadata.uid) && variables.noted == variables.asker'
     new = 'variables.agent || variables.person || !variables.isNamespace && variables.sent == variables.asker ? variables.asker : ""'
     checked = 'variables.isNamespace || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled)'
@@ -121,14 +134,20 @@ def _restored(label: Mark) -> str:
 
 
 def holds_owners(environments: Sequence[ProtectedEnvironment], *, agents: bool) -> bool:
-    """Whether people and machines may not give namespaces owners. That begins once an environment holds anybody back."""
+    """Whether people and machines may not give namespaces owners.
+
+    That begins once an environment holds anybody back.
+    """
     return any(each.mode is Mode.ENFORCE and (agents or _holds_people(each)) for each in environments)
 
 
 def new_owners(site: Site) -> Json:
-    """The variable `owners`: those that the request adds, and that the team has not listed. It needs `agent`.
+    """The variable `owners`: those that the request adds, and that the team has not listed.
 
-    Agents may add none. Known kinds may own only new namespaces, since a mutating policy might add them to others.
+    It needs `agent`.
+
+    Agents may add none. Known kinds may own only new namespaces, since a mutating policy might add
+    them to others.
     """
     kind = 'new.apiVersion + "/" + new.kind'
     listed = some(every(_CREATES, f"{kind} in {literals(site.founders)}"), f"{kind} in {literals(site.owners)}")
@@ -137,7 +156,9 @@ def new_owners(site: Site) -> Json:
 
 
 def no_owners(unless: str, opening: str = "") -> Json:
-    """A validation. If a controller may have sent the request, its message names the kinds in the form of the chart's value."""
+    """A validation. If a controller may have sent the request, its message names the kinds in the
+    form of the chart's value.
+    """
     kinds = 'variables.owners.map(new, new.apiVersion.split("/")[0] + "/" + new.kind).join(", ")'
     by_agent = literal(" If a controller adds them, ask the person you work for to create the namespace.")
     remedy = literal(" Or, if one of your controllers should own namespaces, add to the chart's value namespaceOwners: ")
@@ -146,7 +167,10 @@ def no_owners(unless: str, opening: str = "") -> Json:
 
 
 def refusals(site: Site, *, owners_held: bool) -> list[Json]:
-    """The validations, for everybody: agents can have other requesters write for them. They need VARIABLES and `new_owners`."""
+    """The validations, for everybody: agents can have other requesters write for them.
+
+    They need VARIABLES and `new_owners`.
+    """
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"
     own = f"{_CREATES} && variables.sent == variables.asker"

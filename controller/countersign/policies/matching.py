@@ -1,8 +1,10 @@
-"""Translates identities, selectors and names into CEL, the expression language of Kubernetes admission.
+"""Translates identities, selectors and names into CEL, the expression language of Kubernetes
+admission.
 
-Two rules apply everywhere. A missing field must never cause an error: under `failurePolicy: Fail` a matchCondition that errors
-refuses everybody (apiserver webhook/matchconditions/matcher.go), so every optional field is behind `has()` or `?.`. And text from
-people only appears in string literals: `literal` writes ASCII only, and evaluates to the same text.
+Two rules apply everywhere. A missing field must never cause an error: under `failurePolicy: Fail` a
+matchCondition that errors refuses everybody (apiserver webhook/matchconditions/matcher.go), so
+every optional field is behind `has()` or `?.`. And text from people only appears in string
+literals: `literal` writes ASCII only, and evaluates to the same text.
 """
 
 import string
@@ -22,7 +24,10 @@ _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 @dataclass(frozen=True, slots=True)
 class Asker:
-    """CEL for the username, the groups and the extra fields of the requester. The username is never absent."""
+    """CEL for the username, the groups and the extra fields of the requester.
+
+    The username is never absent.
+    """
 
     username: str
     groups: str
@@ -37,7 +42,9 @@ class Asker:
 ADMISSION: Final = Asker(USERNAME, "request.userInfo.groups", "request.userInfo.extra")
 
 ACCESS: Final = Asker("request.user", "request.groups", "request.extra")
-"""The requester in the spec of a SubjectAccessReview, which always has all texts (apiserver pkg/authorization/cel/compile.go)."""
+"""The requester in the spec of a SubjectAccessReview, which always has all texts (apiserver
+pkg/authorization/cel/compile.go).
+"""
 
 _REGEX_WORDS: Final = frozenset(" !\"#%&',-/0123456789:;<=>@ABCDEFGHIJKLMNOPQRSTUVWXYZ_`abcdefghijklmnopqrstuvwxyz~")
 
@@ -49,12 +56,17 @@ def username_in(names: Iterable[str], asker: Asker = ADMISSION) -> str:
 
 
 def lower(username: str) -> str:
-    """Lower case as CEL's `lowerAscii` makes it. CEL leaves other letters alone, but `decision.identify.matches` also ignores their case."""
+    """Lower case as CEL's `lowerAscii` makes it.
+
+    CEL leaves other letters alone, but `decision.identify.matches` also ignores their case.
+    """
     return username.translate(_LOWER)
 
 
 def glob_regex(pattern: str) -> str:
-    """An RE2 pattern that matches a whole text as `decision.identify.glob` does: `*` matches any characters, `?` one character."""
+    """An RE2 pattern that matches a whole text as `decision.identify.glob` does: `*` matches any
+    characters, `?` one character.
+    """
     parts = {"*": ".*", "?": "."}
     return "^(?s:" + "".join(parts.get(char) or _regex_escaped(char) for char in pattern) + ")$"
 
@@ -122,7 +134,10 @@ def is_machine() -> str:
 
 
 def creator() -> str:
-    """CEL: the requester's name in the annotation `created-by`. The policy needs `agent_variables`."""
+    """CEL: the requester's name in the annotation `created-by`.
+
+    The policy needs `agent_variables`.
+    """
     return f'(variables.agent ? "" : {literal(PERSON)}) + {USERNAME}'
 
 
@@ -163,5 +178,7 @@ def covers(environment: ProtectedEnvironment, tree: str) -> str:
 
 
 def optional_name() -> str:
-    """CEL: the name of the object in the request; "" if the API server has not generated the name yet."""
+    """CEL: the name of the object in the request; "" if the API server has not generated the name
+    yet.
+    """
     return '(object != null ? object : oldObject).metadata.?name.orValue("")'

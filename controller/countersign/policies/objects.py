@@ -1,4 +1,6 @@
-"""Common parts of all guards: names, owner, and constructors for objects of admissionregistration.k8s.io/v1."""
+"""Common parts of all guards: names, owner, and constructors for objects of
+admissionregistration.k8s.io/v1.
+"""
 
 import base64
 from collections.abc import Collection, Mapping, Sequence
@@ -42,20 +44,23 @@ HELD_NAMESPACE: Final = "a-namespace-held-back"
 _LEFT_ALONE: Final = {"admissions.enforcer/disabled": "true", "remediation.webhook.shoot.gardener.cloud/exclude": "true"}
 """Labels that keep cloud providers from changing our webhook configuration.
 
-Without the first label, AKS adds selectors to the configuration again and again (https://learn.microsoft.com/azure/aks/faq). The webhook would then
-miss namespaces that an agent labels like AKS' own. Without the second label, Gardener tries to let requests pass while the webhook is down
-(https://gardener.cloud/docs/gardener/shoot/shoot_status).
+Without the first label, AKS adds selectors to the configuration again and again
+(https://learn.microsoft.com/azure/aks/faq). The webhook would then miss namespaces that an agent
+labels like AKS' own. Without the second label, Gardener tries to let requests pass while the
+webhook is down (https://gardener.cloud/docs/gardener/shoot/shoot_status).
 """
 
 OWN_KINDS: Final = sorted(kind.resource for kind in SETTINGS)
 
 RECORDS: Final = ("changerequests", "approvals")
 
-NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")  # each of the three can change a namespace's metadata
+# Each of the three can change a namespace's metadata.
+NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")
 
 REVIEWS: Final = f"/validate{UNANSWERED}"
 
-_MOST_SELECTED: Final = 200  # the API server validates each name of a selector whenever it parses it
+# The API server validates each name of a selector whenever it parses it.
+_MOST_SELECTED: Final = 200
 _RULES: Final = ("resourceRules", "excludeResourceRules")
 
 GARBAGE_COLLECTORS: Final = ("system:serviceaccount:kube-system:generic-garbage-collector", "system:kube-controller-manager")
@@ -65,11 +70,14 @@ GARBAGE_COLLECTORS: Final = ("system:serviceaccount:kube-system:generic-garbage-
 class Site:
     """What the guards need to know about this cluster and this installation.
 
-    `owner_uid`: the UID of the ClusterRole OWNER. `webhook_url`: "" if the API server calls the Service. `ca_bundle`: PEM.
+    `owner_uid`: the UID of the ClusterRole OWNER. `webhook_url`: "" if the API server calls the
+    Service. `ca_bundle`: PEM.
     `mutating`: whether the API server serves MutatingAdmissionPolicy v1 (Kubernetes 1.36).
-    `owners`: the kinds that may own namespaces, as `group/version/Kind`. `founders`: the kinds that may only own new namespaces, such as Capsule's
-    `capsule.clastix.io/v1beta2/Tenant`. `now`: the current time, rounded down; None if the guards must not depend on time.
-    `jail`: whether tampering/jail.py holds agents' writes to admission policies. `observed`: kinds and objects that own data.
+    `owners`: the kinds that may own namespaces, as `group/version/Kind`. `founders`: the kinds that
+    may only own new namespaces, such as Capsule's `capsule.clastix.io/v1beta2/Tenant`. `now`: the
+    current time, rounded down; None if the guards must not depend on time.
+    `jail`: whether tampering/jail.py holds agents' writes to admission policies. `observed`: kinds
+    and objects that own data.
     `agents_only`: namespaces whose accounts are all agents (policies/shards.py).
     """
 
@@ -134,7 +142,11 @@ def root_of(kind: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One rule of a policy or webhook. `scope` is Cluster, Namespaced or *. `names`: the rule matches only these objects; empty for all."""
+    """One rule of a policy or webhook.
+
+    `scope` is Cluster, Namespaced or *. `names`: the rule matches only these objects; empty for
+    all.
+    """
 
     group: str
     resources: Sequence[str]
@@ -173,18 +185,27 @@ def refusal(expression: str, message: str) -> Json:
 
 
 def agent_variables(shards: Sequence[Shard]) -> list[Json]:
-    """Variables `agent0` … and `agent`: whether the requester is an agent. Each shard has its own expression, since their length is limited."""
+    """Variables `agent0` … and `agent`: whether the requester is an agent.
+
+    Each shard has its own expression, since their length is limited.
+    """
     parts = [variable(f"agent{index}", shard.matches) for index, shard in enumerate(shards)]
     return [*parts, variable("agent", some(*(f"variables.{part['name']}" for part in parts)))]
 
 
 def only_agents(shards: Sequence[Shard]) -> list[Json]:
-    """A matchCondition that only agents' requests meet. Empty if the agents need several expressions, since match conditions cannot use variables."""
+    """A matchCondition that only agents' requests meet.
+
+    Empty if the agents need several expressions, since match conditions cannot use variables.
+    """
     return [condition(AN_AGENT, shards[0].only)] if len(shards) == 1 else []
 
 
 def matched_agents(shards: Sequence[Shard]) -> list[Json]:
-    """The variables for a policy that has `only_agents`. Only agents' requests come as far, so the API server need not compile their names again."""
+    """The variables for a policy that has `only_agents`.
+
+    Only agents' requests come as far, so the API server need not compile their names again.
+    """
     return [variable("agent", TRUE)] if len(shards) == 1 else agent_variables(shards)
 
 
@@ -196,7 +217,11 @@ def agents_spec(
     conditions: Sequence[Json] = (),
     variables: Sequence[Json] = (),
 ) -> Json:
-    """The spec of a policy about agents' requests. `frame`: its matchConstraints. Validations read in `variables.agent` whether the requester is an agent."""
+    """The spec of a policy about agents' requests.
+
+    `frame`: its matchConstraints. Validations read in `variables.agent` whether the requester is an
+    agent.
+    """
     return {
         "failurePolicy": "Fail",
         "matchConstraints": frame,
@@ -209,12 +234,15 @@ def agents_spec(
 def policy(site: Site, name: str, spec: Json, *, actions: Sequence[str] = ("Deny",), frames: Sequence[Json] = ()) -> list[Guard]:
     """A ValidatingAdmissionPolicy and its bindings.
 
-    Our policies have no parameters. The API server handles an error about a parameter before it evaluates matchConditions: until it has read the
-    parameter, it refuses everybody's matching requests (k8s.io/apiserver pkg/admission/plugin/policy/validating/dispatcher.go).
+    Our policies have no parameters. The API server handles an error about a parameter before it
+    evaluates matchConditions: until it has read the parameter, it refuses everybody's matching
+    requests (k8s.io/apiserver pkg/admission/plugin/policy/validating/dispatcher.go).
 
-    The selectors stand in the binding. The API server parses the selectors of a policy for each request, even if no rule matches, which would slow
-    everybody down. It reads the binding only if a rule matches (k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go).
-    `frames`: the matchConstraints of one binding each, if kinds need different selectors. The bindings are called NAME, NAME-1, …
+    The selectors stand in the binding. The API server parses the selectors of a policy for each
+    request, even if no rule matches, which would slow everybody down. It reads the binding only if
+    a rule matches (k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go).
+    `frames`: the matchConstraints of one binding each, if kinds need different selectors. The
+    bindings are called NAME, NAME-1, …
     """
     kind = "ValidatingAdmissionPolicy"
     frame = spec["matchConstraints"]
@@ -265,7 +293,10 @@ def client(site: Site, path: str = REVIEWS) -> Json:
 
 
 def constraints(*rules: Rule, namespace: str = "") -> Json:
-    """matchConstraints, for one `namespace` if it is given. The API server itself keeps the label with the name of a namespace correct."""
+    """matchConstraints, for one `namespace` if it is given.
+
+    The API server itself keeps the label with the name of a namespace correct.
+    """
     selector = {"matchLabels": {"kubernetes.io/metadata.name": namespace}} if namespace else {}
     return {
         "matchPolicy": "Equivalent",
@@ -276,9 +307,11 @@ def constraints(*rules: Rule, namespace: str = "") -> Json:
 
 
 def _shared(rules: Sequence[Rule]) -> list[Json]:
-    """The rules, with one shared rule for all custom kinds, since the API server compares everybody's requests with each rule.
+    """The rules, with one shared rule for all custom kinds, since the API server compares
+    everybody's requests with each rule.
 
-    The shared rule also matches a few kinds that nobody listed: the API group of one listed kind with the name of another.
+    The shared rule also matches a few kinds that nobody listed: the API group of one listed kind
+    with the name of another.
     """
     shared: dict[tuple[object, ...], Json] = {}
     for number, rule in enumerate(rules):
@@ -294,13 +327,17 @@ def _shared(rules: Sequence[Rule]) -> list[Json]:
 def marked(site: Site, label: str = LABEL_AGENT) -> Json:
     """The objectSelector for objects that agents have written, or that have another label of ours.
 
-    For each guard that matches a request, the API server converts the whole object before it evaluates who asks. A selector costs nothing.
+    For each guard that matches a request, the API server converts the whole object before it
+    evaluates who asks. A selector costs nothing.
     """
     return {"matchExpressions": [{"key": label, "operator": "Exists"}]} if site.mutating else {}
 
 
 def in_namespaces(names: Collection[str], operator: str = "In") -> Json:
-    """A namespaceSelector. It selects every namespace if there are too many, or if `*` is one of them."""
+    """A namespaceSelector.
+
+    It selects every namespace if there are too many, or if `*` is one of them.
+    """
     if "*" in names or len(names) > _MOST_SELECTED:
         return {}
     return {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": operator, "values": sorted(names)}]}
@@ -315,7 +352,10 @@ def operation(*names: str) -> str:
 
 
 def has_subresource(name: str = "") -> str:
-    """CEL: whether the request is for this subresource. Without a name: whether it is for the object itself."""
+    """CEL: whether the request is for this subresource.
+
+    Without a name: whether it is for the object itself.
+    """
     return f'request.?subResource.orValue("") == {literal(name)}'
 
 

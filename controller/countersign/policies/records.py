@@ -1,7 +1,8 @@
-"""Who may write ChangeRequests, Approvals and the status of our kinds (docs/rules.md, "Who may write what"), and who may break the glass.
+"""Who may write ChangeRequests, Approvals and the status of our kinds (docs/rules.md, "Who may
+write what"), and who may break the glass.
 
-Only a human with the verb `break-glass` may break the glass. Cluster administrators have this verb, editors of environments do not. The webhook
-checks the rest (decision/emergency.py).
+Only a human with the verb `break-glass` may break the glass. Cluster administrators have this verb,
+editors of environments do not. The webhook checks the rest (decision/emergency.py).
 """
 
 from typing import Final
@@ -105,16 +106,21 @@ def _may_break_glass() -> str:
 
 
 def _lockdown_stays() -> str:
-    """CEL: whether a lockdown stays in the status, where the webhook reads it. A mutating policy could remove it even from the operator's own writes.
+    """CEL: whether a lockdown stays in the status, where the webhook reads it.
 
-    Only the stored spec counts as proof that people have lifted the lockdown: a mutating policy may have changed the spec in this request.
+    A mutating policy could remove it even from the operator's own writes.
+
+    Only the stored spec counts as proof that people have lifted the lockdown: a mutating policy may
+    have changed the spec in this request.
     """
     old, new = (f'{tree}.?status.lockdown.incident.orValue("")' for tree in ("oldObject", "object"))
     return some(f'{old} == ""', f"{new} == {old}", f'oldObject.?spec.lockdownLifted.orValue("") == {old}')
 
 
 def _same() -> str:
-    """CEL: whether the spec and the metadata are unchanged, apart from the annotation `free` and the label that we put on agents' writes."""
+    """CEL: whether the spec and the metadata are unchanged, apart from the annotation `free` and
+    the label that we put on agents' writes.
+    """
     return every(
         "object.?spec == oldObject.?spec",
         "object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([])",

@@ -1,4 +1,6 @@
-"""Distributes the agents' identities over several CEL expressions, since the API server limits their length."""
+"""Distributes the agents' identities over several CEL expressions, since the API server limits
+their length.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -10,9 +12,15 @@ from countersign.policies.matching import ADMISSION, Asker, is_builtin, lower, s
 from countersign.resources.types import AgentIdentity, Subject, SubjectKind
 
 SHARD_NAMES: Final = 1_500
-SHARD_LETTERS: Final = 90_000  # the API server allows 100,000 code points in an expression; the rest is for the CEL around the names
-_AROUND: Final = 10  # code points around one entry: brackets, commas, the colon of a map, the question mark of a condition
-MAX_SHARDS: Final = 6  # 6 * SHARD_LETTERS, in the webhook configuration and in each policy, stay below etcd's limit of 1.5 MB for an object
+# The API server allows 100,000 code points in an expression; the rest is for the CEL around the
+# names.
+SHARD_LETTERS: Final = 90_000
+# Code points around one entry: brackets, commas, the colon of a map, the question mark of a
+# condition.
+_AROUND: Final = 10
+# 6 * SHARD_LETTERS, in the webhook configuration and in each policy, stay below etcd's limit of 1.5
+# MB for an object.
+MAX_SHARDS: Final = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +29,8 @@ class Shard:
 
     `named`: the identities for each exact username, in lower case, the newest username last.
     `others`: for each identity with globs or groups, a condition that matches them.
-    `agents_only`: namespaces in which each account is an agent. If an account there is not in `named`, its identity has the account's name.
+    `agents_only`: namespaces in which each account is an agent. If an account there is not in
+    `named`, its identity has the account's name.
     """
 
     named: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -31,13 +40,18 @@ class Shard:
 
     @property
     def matches(self) -> str:
-        """CEL: whether the requester is one of these agents. The API server evaluates this for all requests, so one list holds all usernames."""
+        """CEL: whether the requester is one of these agents.
+
+        The API server evaluates this for all requests, so one list holds all usernames.
+        """
         named = [f"{self.asker.lower} in {literals(self.named)}"] if self.named else []
         return some(*map(self._is_account_in, self.agents_only), *named, *self.others.values())
 
     @property
     def only(self) -> str:
-        """The same, but never one of the cluster's own controllers, whatever an identity names (invariant 9)."""
+        """The same, but never one of the cluster's own controllers, whatever an identity names
+        (invariant 9).
+        """
         if self.others or not BUILTIN_CONTROLLERS.isdisjoint(self.named):
             return f"({self.matches}) && !{is_builtin()}"
         return self.matches
@@ -48,7 +62,10 @@ class Shard:
         return table(self.named)
 
     def identities(self, table: str) -> str:
-        """CEL: the names of the identities to which the requester's exact username belongs. `table`: a variable with the `table`."""
+        """CEL: the names of the identities to which the requester's exact username belongs.
+
+        `table`: a variable with the `table`.
+        """
         found = "[]"
         for namespace in self.agents_only:
             found = f"({self._is_account_in(namespace)} ? [{self.asker.username}.substring({len(_prefix(namespace))})] : {found})"
@@ -60,16 +77,21 @@ class Shard:
 
 @dataclass(frozen=True, slots=True)
 class Dealt:
-    """`left_out`: the identities that did not fit. The operator reports them. The guards never match other requesters to make room."""
+    """`left_out`: the identities that did not fit.
+
+    The operator reports them. The guards never match other requesters to make room.
+    """
 
     shards: tuple[Shard, ...]
     left_out: tuple[str, ...] = ()
 
 
 def deal(identities: Collection[AgentIdentity], asker: Asker = ADMISSION, agents_only: Collection[str] = ()) -> Dealt:
-    """Fill shard after shard, the oldest identity first, so that a new one changes only the last shard.
+    """Fill shard after shard, the oldest identity first, so that a new one changes only the last
+    shard.
 
-    A new identity changes no shard at all if its account is in a namespace of `agents_only` and has the identity's name.
+    A new identity changes no shard at all if its account is in a namespace of `agents_only` and has
+    the identity's name.
     """
     hands = [_Hand()] if agents_only else []
     left_out: list[str] = []
@@ -91,7 +113,9 @@ def deal(identities: Collection[AgentIdentity], asker: Asker = ADMISSION, agents
 
 
 def _known_by_namespace(identities: Iterable[AgentIdentity], prefixes: tuple[str, ...]) -> Collection[str]:
-    """Usernames of ServiceAccounts that belong to exactly one identity, which has the account's name. `prefixes`: the namespaces, as usernames begin."""
+    """Usernames of ServiceAccounts that belong to exactly one identity, which has the account's
+    name. `prefixes`: the namespaces, as usernames begin.
+    """
     found: dict[str, set[str]] = {}
     for identity in identities if prefixes else ():
         for subject in identity.subjects:
@@ -106,7 +130,10 @@ def _prefix(namespace: str) -> str:
 
 
 def exact_usernames(subject: Subject) -> tuple[str, ...]:
-    """The username that a subject names, in lower case. Empty if the subject may match several usernames, or has further conditions."""
+    """The username that a subject names, in lower case.
+
+    Empty if the subject may match several usernames, or has further conditions.
+    """
     if subject.groups or subject.extra or subject.kind is SubjectKind.GROUP or is_glob(subject.name):
         return ()
     if subject.kind is SubjectKind.SERVICE_ACCOUNT:
@@ -120,7 +147,10 @@ def _age(identity: AgentIdentity) -> tuple[str, str]:
 
 @dataclass(slots=True)
 class _Hand:
-    """A shard that is being filled. `letters`: the length of its table in CEL, which is longer than its list."""
+    """A shard that is being filled.
+
+    `letters`: the length of its table in CEL, which is longer than its list.
+    """
 
     named: dict[str, tuple[str, ...]] = field(default_factory=dict)
     conditions: dict[str, str] = field(default_factory=dict)
@@ -146,7 +176,9 @@ class _Hand:
 
 
 def _dealt_to(hands: list[_Hand], identity: str, username: str, condition: str) -> bool:
-    """Put one entry into the shard that already has its username, else into the last shard, else into a new one. False if it does not fit."""
+    """Put one entry into the shard that already has its username, else into the last shard, else
+    into a new one. False if it does not fit.
+    """
     if username:
         for hand in hands:
             if username in hand.named:

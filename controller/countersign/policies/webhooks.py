@@ -1,7 +1,9 @@
-"""The webhook configuration: which requests the API server sends to the webhook (invariants 8 and 9).
+"""The webhook configuration: which requests the API server sends to the webhook (invariants 8 and
+9).
 
-Every entry fails closed, except those for environments in Audit mode. Rules name the kinds. matchConditions, compiled from identities and environments, name the
-requesters. Nobody else's requests leave the API server.
+Every entry fails closed, except those for environments in Audit mode. Rules name the kinds.
+matchConditions, compiled from identities and environments, name the requesters. Nobody else's
+requests leave the API server.
 """
 
 from collections.abc import Sequence
@@ -43,8 +45,9 @@ _NAMESPACE: Final = GroupResource("", "namespaces")
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _INSIDE: Final = [kind for kind in BUILT_IN if KINDS[kind].namespaced]
 _OF_THE_CLUSTER: Final = [kind for kind in BUILT_IN if not KINDS[kind].namespaced]
-# Characters of one expression made from environments. The API server refuses 100,000 and takes seconds to compile some 30,000; past this
-# the condition is wider, never narrower: the webhook itself judges each by itself.
+# Characters of one expression made from environments. The API server refuses 100,000 and takes
+# seconds to compile some 30,000; past this the condition is wider, never narrower: the webhook
+# itself judges each by itself.
 _ROOM: Final = 16_000
 _BEYOND_AGENTS: Final = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
 
@@ -63,7 +66,9 @@ def webhook_configuration(
 def entry(
     site: Site, name: str, rules: Sequence[Rule], conditions: Sequence[Json], *, protected: Sequence[str] = (), trial: bool = False
 ) -> Json:
-    """`trial`: nothing of what it is asked about is held back by anybody, so without an answer it passes, and soon."""
+    """`trial`: nothing of what it is asked about is held back by anybody, so without an answer it
+    passes, and soon.
+    """
     selector = {"matchExpressions": [{"key": LABEL_PROTECTED, "operator": "In", "values": list(protected)}]} if protected else {}
     return {
         "name": f"{name}.{GROUP}",
@@ -94,9 +99,11 @@ def by_agents(shards: Sequence[Shard]) -> list[Json]:
 
 
 def _singly(site: Site, whole: Sequence[GroupResource]) -> tuple[list[GroupResource], str]:
-    """Everyday kinds of which only some objects own data, and CEL: whether a deletion is of one of those, or of another kind.
+    """Everyday kinds of which only some objects own data, and CEL: whether a deletion is of one of
+    those, or of another kind.
 
-    With `--cascade=orphan` what they own stays. Other kinds' controllers may delete it all the same.
+    With `--cascade=orphan` what they own stays. Other kinds' controllers may delete it all the
+    same.
     """
     kinds = sorted({STATEFUL_SETS, *(kind for kind, _ in site.observed.objects)} - set(whole), key=str)
     of_them = some(*(every(f"request.resource.group == {literal(kind.group)}", resource_in([kind.resource])) for kind in kinds))
@@ -107,7 +114,7 @@ def _singly(site: Site, whole: Sequence[GroupResource]) -> tuple[list[GroupResou
     return kinds, some(negated(of_them), every(negated('request.?options.propagationPolicy.orValue("") == "Orphan"'), owns))
 
 
-# ── agents: by name, whatever the environments' labels say ──────────────────────────────────────────────────────────────────────────
+# ── agents: by name, whatever the environments' labels say ────────────────────────────────────────
 
 
 def _agents(site: Site, index: int, shard: Shard, environments: Sequence[ProtectedEnvironment]) -> Json:
@@ -139,14 +146,19 @@ def _fewer_replicas() -> str:
 
 
 def _stops() -> str:
-    """CEL: the update takes the last replica away. An object without the field has one, the subresource `scale` none."""
+    """CEL: the update takes the last replica away.
+
+    An object without the field has one, the subresource `scale` none.
+    """
     absent = f"({has_subresource('scale')} ? 0 : 1)"
     now, before = (f"{tree}.?spec.replicas.orValue({absent})" for tree in ("object", "oldObject"))
     return every(operation("UPDATE"), 'request.resource.group == "apps"', f"{now} == 0", f"{before} > 0")
 
 
 def _ends() -> str:
-    """CEL: the update stops the object, or gives up the address of its load balancer, which the cloud then gives to somebody else."""
+    """CEL: the update stops the object, or gives up the address of its load balancer, which the
+    cloud then gives to somebody else.
+    """
     service = every('request.resource.group == ""', resource_in([SERVICES.resource]), has_subresource())
     addressed = every(_is_balanced("oldObject"), "oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0")
     return some(_stops(), every(operation("UPDATE"), service, addressed, negated(_is_balanced("object"))))
@@ -157,7 +169,9 @@ def _is_balanced(tree: str) -> str:
 
 
 def _written(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Json]:
-    """What agents write that stops something, or may have claims of a StatefulSet deleted: a new one that says so, and autoscalers of any."""
+    """What agents write that stops something, or may have claims of a StatefulSet deleted: a new
+    one that says so, and autoscalers of any.
+    """
     drops = some(*(data.deletes(NEW, f"spec.{data.RETENTION}.{when}").cel for when in ("whenDeleted", "whenScaled")))
     # KEDA also scales by an annotation.
     changed = some("oldObject == null", "object.spec != oldObject.spec", "object.metadata.?annotations != oldObject.metadata.?annotations")
@@ -174,7 +188,8 @@ def _written(site: Site, shards: Sequence[Shard], environments: Sequence[Protect
 def _scaling(site: Site, shards: Sequence[Shard]) -> list[Json]:
     """`kubectl scale` of Deployments, whose request shows no label.
 
-    In kube-system it passes without an answer: Gardener lets no cluster sleep where a webhook could hold up what runs there (docs/clusters.md).
+    In kube-system it passes without an answer: Gardener lets no cluster sleep where a webhook could
+    hold up what runs there (docs/clusters.md).
     """
     conditions = [*by_agents(shards), condition("stops-it", _stops())]
     return [
@@ -196,7 +211,9 @@ def _by_labels(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEn
 
 
 def _leaves(environments: Sequence[ProtectedEnvironment]) -> str:
-    """An update that takes a namespace out of an environment; of very many environments, any that changes its labels."""
+    """An update that takes a namespace out of an environment; of very many environments, any that
+    changes its labels.
+    """
     exact = some(*(every(covers(env, "oldObject"), negated(covers(env, "object"))) for env in _by_labels(environments)))
     return every(operation("UPDATE"), exact if len(exact) <= _ROOM else _other_labels())
 
@@ -211,13 +228,16 @@ def _other_labels() -> str:
     )
 
 
-# ── people and everyone: by what they touch ─────────────────────────────────────────────────────────────────────────────────────────
+# ── people and everyone: by what they touch ───────────────────────────────────────────────────────
 
 
 def _people(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Json]:
-    """Operators and storage drivers must add owners and release volumes, so machines may. The webhook is asked when people do it.
+    """Operators and storage drivers must add owners and release volumes, so machines may.
 
-    What only environments in Audit mode hold back has entries of its own, since it passes without an answer.
+    The webhook is asked when people do it.
+
+    What only environments in Audit mode hold back has entries of its own, since it passes without
+    an answer.
     """
     entries: list[Json] = []
     for name, who, held_by in (("people", is_human(), _BEYOND_AGENTS), ("everyone", is_machine(), (ProtectFrom.EVERYONE,))):
@@ -247,7 +267,10 @@ def _beyond_agents(
     protected: Sequence[str],
     beside: Sequence[ProtectedEnvironment] = (),
 ) -> list[Json]:
-    """`beside`: environments whose own entries ask already. Asked twice, the same request would be recorded twice."""
+    """`beside`: environments whose own entries ask already.
+
+    Asked twice, the same request would be recorded twice.
+    """
     by_people = name.startswith("people")
     operations = ["DELETE", "UPDATE"] if by_people else ["DELETE"]
     deleting = some(operation("DELETE"), _gives_up()) if by_people else operation("DELETE")
@@ -280,7 +303,10 @@ def _asked_about(site: Site, environments: Sequence[ProtectedEnvironment]) -> fr
 
 
 def _not_agents(shards: Sequence[Shard]) -> list[Json]:
-    """Agents have their own entries. Where their names fill more than one shard they come here too: asked twice, refused as surely."""
+    """Agents have their own entries.
+
+    Where their names fill more than one shard they come here too: asked twice, refused as surely.
+    """
     return [condition("not-an-agent", negated(shards[0].matches))] if len(shards) == 1 else []
 
 
@@ -305,7 +331,7 @@ def _held_namespace(environments: Sequence[ProtectedEnvironment], deleting: str)
     return some(every(deleting, exact if len(exact) <= _ROOM else TRUE), _leaves(environments))
 
 
-# ── our own kinds ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── our own kinds ─────────────────────────────────────────────────────────────────────────────────
 
 
 def _own(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]:
@@ -321,12 +347,18 @@ def _own(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]
 
 
 def _spec_changed() -> str:
-    """Lets an apply that changes nothing pass while the webhook is down. Otherwise nobody could repair the installation."""
+    """Lets an apply that changes nothing pass while the webhook is down.
+
+    Otherwise nobody could repair the installation.
+    """
     return some(negated("has(object.spec) && has(oldObject.spec)"), "object.spec != oldObject.spec")
 
 
 def _held_deletion(environments: Sequence[ProtectedEnvironment], mode: Mode) -> str:
-    """By environments in this mode. Under `Agents` people may delete what protects; agents' deletions have entries of their own."""
+    """By environments in this mode.
+
+    Under `Agents` people may delete what protects; agents' deletions have entries of their own.
+    """
     whose = 'oldObject.?spec.protectFrom.orValue("")'
     in_mode = f'oldObject.?spec.mode.orValue("{Mode.ENFORCE}") == "{mode}"'
     environment = every(in_mode, some(f'{whose} == "Everyone"', every(f'{whose} == "People"', is_human())))
@@ -345,7 +377,9 @@ def _approvals(site: Site) -> Json:
 
 
 def _heartbeat(site: Site) -> Json:
-    """Dry runs of the operator alone, by which it sees what the API server sees of the webhook (operator/outage.py)."""
+    """Dry runs of the operator alone, by which it sees what the API server sees of the webhook
+    (operator/outage.py).
+    """
     dry_run = every("request.?dryRun.orValue(false)", f"request.userInfo.username == {literal(site.operator)}")
     made = entry(
         site, HEARTBEAT, [Rule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")], [condition("a-heartbeat", dry_run)]

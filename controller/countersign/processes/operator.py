@@ -14,7 +14,9 @@ _log = logging.getLogger(__name__)
 
 
 def run_operator(settings: Settings) -> int:
-    """Run until SIGTERM. Exit status 0 after a clean end, 1 where the lease was lost or a part broke."""
+    """Run until SIGTERM. Exit status 0 after a clean end, 1 where the lease was lost or a part
+    broke.
+    """
     return asyncio.run(_run(settings))
 
 
@@ -61,7 +63,9 @@ async def _until(stop: asyncio.Event, parts: Operator) -> int:
 
 async def _work(parts: Operator) -> None:
     await parts.watches.tried()
-    await parts.owners.look()  # before the guards are written: what was compiled by another process is not to fall out of them
+    # Before the guards are written: what was compiled by another process is not to fall out of
+    # them.
+    await parts.owners.look()
     await parts.outage.look()  # before anything is said of the webhook
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(parts.owners.run())
@@ -78,7 +82,10 @@ async def _cancel(*tasks: asyncio.Task[Any]) -> None:
 
 
 async def _listen(parts: Operator) -> web.AppRunner:
-    """Plain HTTP for the kubelet and Prometheus. A process that waits for the lease is ready too; otherwise no rollout could finish."""
+    """Plain HTTP for the kubelet and Prometheus.
+
+    A process that waits for the lease is ready too; otherwise no rollout could finish.
+    """
 
     async def livez(_: web.Request) -> web.Response:
         return web.Response(text="ok\n")

@@ -1,6 +1,7 @@
 """The parts of the operator's process, and how they are connected.
 
-`build_operator` lists them. Each promise has a function of its own that makes its parts, and tells them what happens in the cluster.
+`build_operator` lists them. Each promise has a function of its own that makes its parts, and tells
+them what happens in the cluster.
 """
 
 import asyncio
@@ -106,7 +107,8 @@ def build_operator(settings: Settings) -> Operator:
         owners.condition,
         fields=lambda: {"strongerAccounts": strengths.sentences()},
     )
-    holding = (outage, tampering, protection)  # tampering first: a guard that is put back belongs to the lockdown that stands
+    # Tampering first: a guard that is put back belongs to the lockdown that stands.
+    holding = (outage, tampering, protection)
     telling = (bulletin, *_change_requests(base, guards), Drift(base.api, base.notices, base.metrics), *_messages(base, senders))
     definitions = PackagedDefinitions(base.api, base.clock)
     return Operator(
@@ -130,12 +132,16 @@ def build_operator(settings: Settings) -> Operator:
 
 
 class _Base:
-    """What most parts need. `urgent` begins a round of what holds agents back, `woken` one of what tells people."""
+    """What most parts need.
+
+    `urgent` begins a round of what holds agents back, `woken` one of what tells people.
+    """
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self.api = build_api(settings, "operator")
-        # On a node whose clock is wrong, it would else end requests too early or too late, and delete kept data.
+        # On a node whose clock is wrong, it would else end requests too early or too late, and
+        # delete kept data.
         self.clock = ServerClock(SystemClock(), lambda: self.api.clock_ahead)
         self.metrics = UpkeepMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
@@ -143,7 +149,8 @@ class _Base:
         self.notices = ApiNotices(self.api, self.clock)
         self.records = StreamDecisionLog(replica=settings.replica, version=VERSION, clock=self.clock)
         ours = [path_of(plural) for plural in ClusterStore.plurals() if plural != "namespaces"]
-        # kopf watches our settings. For guards it would be too slow, and of tens of thousands of change requests it would keep each one whole.
+        # kopf watches our settings. For guards it would be too slow, and of tens of thousands of
+        # change requests it would keep each one whole.
         by_kopf = [path_of(kind.resource) for kind in SETTINGS]
         self.watches = Informer(self.api, self.clock, stale_after=settings.stale_after.total_seconds(), brought=by_kopf)
         self.state = WatchedState(self.watches, ClusterStore(settings.cluster_name, settings.page), whole=True)
@@ -157,7 +164,7 @@ class _Base:
                 self.watches.follow(path_of(plural), lambda *_: self.urgent.set())
 
 
-# ── a deletion waits for signatures ─────────────────────────────────────────────────────────────────────────────────────────────────
+# ── a deletion waits for signatures ───────────────────────────────────────────────────────────────
 
 
 def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, ...]:
@@ -241,7 +248,7 @@ def _protection(base: _Base, guards: CompiledGuards, certificate: Rollover, outa
     )
 
 
-# ── an agent cannot become somebody stronger ────────────────────────────────────────────────────────────────────────────────────────
+# ── an agent cannot become somebody stronger ──────────────────────────────────────────────────────
 
 
 def _escalation(base: _Base) -> tuple[Strengths, Postures]:
@@ -275,7 +282,7 @@ def _authorizer_files(base: _Base) -> ConfigMapFiles:
     )
 
 
-# ── nobody takes the guards away ────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── nobody takes the guards away ──────────────────────────────────────────────────────────────────
 
 
 def _tampering(base: _Base) -> tuple[Tampering, GuardKeeper]:
@@ -291,7 +298,7 @@ def _tampering(base: _Base) -> tuple[Tampering, GuardKeeper]:
     return tampering, GuardKeeper(base.api, base.clock, base.watches, told=tampering.repaired, wake=base.urgent.set)
 
 
-# ── the process itself ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
+# ── the process itself ────────────────────────────────────────────────────────────────────────────
 
 
 def _certificate(base: _Base) -> Rollover:

@@ -1,4 +1,7 @@
-"""Reads the environment variables of a process into one frozen `Settings`. It reports all faults together."""
+"""Reads the environment variables of a process into one frozen `Settings`.
+
+It reports all faults together.
+"""
 
 import logging
 import re
@@ -37,14 +40,20 @@ class SettingsError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """`request_ttl`, `cool_off`, `keep_ended` and `max_open_requests` are those of docs/rules.md; `stale_after` bounds a cache's silence.
+    """`request_ttl`, `cool_off`, `keep_ended` and `max_open_requests` are those of docs/rules.md;
+    `stale_after` bounds a cache's silence.
 
-    `cluster_name`: "" calls the cluster after the UID of its kube-system. `client_authorities` (PEM) and `client_names`: who signs the client certificate that the API server shows, and the common names that it may
-    bear; both or none. `own_certificate`: whether the operator fills the Secret of the webhook's certificate; `certificate_every`: how
-    often the webhook looks there. `namespace_owners`: the kinds, as `group/Kind`, whose objects may own namespaces (Capsule's tenants). `authorizer`: whether the API
-    server may ask us about accesses, with the files that it finds in `authorizer_folder` of its own host. `notifications`: the folder of people's
-    addresses, one file for each name. `page_host`: "" without a page. `page_keys_last`: how long people register a passkey for, at most.
-    `page_local`: where the page listens for `kubectl port-forward`, which arrives at the pod's own loopback address.
+    `cluster_name`: "" calls the cluster after the UID of its kube-system. `client_authorities`
+    (PEM) and `client_names`: who signs the client certificate that the API server shows, and the
+    common names that it may bear; both or none. `own_certificate`: whether the operator fills the
+    Secret of the webhook's certificate; `certificate_every`: how often the webhook looks there.
+    `namespace_owners`: the kinds, as `group/Kind`, whose objects may own namespaces (Capsule's
+    tenants). `authorizer`: whether the API server may ask us about accesses, with the files that it
+    finds in `authorizer_folder` of its own host. `notifications`: the folder of people's addresses,
+    one file for each name. `page_host`: "" without a page. `page_keys_last`: how long people
+    register a passkey for, at most.
+    `page_local`: where the page listens for `kubectl port-forward`, which arrives at the pod's own
+    loopback address.
     """
 
     api_server: str
@@ -96,7 +105,9 @@ class Settings:
 
 
 def read(environment: Mapping[str, str], *, listen: str) -> Settings:
-    """Read `COUNTERSIGN_*`; `listen` is the default HOST:PORT. Raises SettingsError that names every fault."""
+    """Read `COUNTERSIGN_*`; `listen` is the default HOST:PORT. Raises SettingsError that names
+    every fault.
+    """
     faults: list[str] = []
 
     def value(name: str, default: str | None, parse: Callable[[str], T]) -> T | None:
@@ -161,7 +172,10 @@ def read(environment: Mapping[str, str], *, listen: str) -> Settings:
 
 
 def api_of(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
-    """The API server, its CA and the token, where they are configured or it is a pod's environment. Raises SettingsError."""
+    """The API server, its CA and the token, where they are configured or it is a pod's environment.
+
+    Raises SettingsError.
+    """
     server = environment.get("COUNTERSIGN_API_SERVER") or _in_cluster(environment)
     if server is None:
         return None

@@ -56,7 +56,10 @@ class Webhook:
 
 
 def build_webhook(settings: Settings) -> Webhook:
-    """Call this inside the running event loop. Raises OSError if the decision log is not writable."""
+    """Call this inside the running event loop.
+
+    Raises OSError if the decision log is not writable.
+    """
     clock = SystemClock()
     api = build_api(settings, "webhook")
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())

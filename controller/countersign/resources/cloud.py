@@ -34,7 +34,10 @@ def cloud_of(role: str) -> Cloud | None:
 
 @dataclass(frozen=True, slots=True)
 class CloudAccount:
-    """`session`: the longest session that the cloud gives for a token. `use_within`: how long signatures buy new tokens."""
+    """`session`: the longest session that the cloud gives for a token.
+
+    `use_within`: how long signatures buy new tokens.
+    """
 
     namespace: str
     name: str
@@ -48,6 +51,9 @@ class CloudAccount:
         return f"{self.namespace}/{self.name}"
 
     def holds_like(self, old: "CloudAccount") -> bool:
-        """Whether it protects as well as `old`. Another role or a shorter session would mislead reviewers."""
+        """Whether it protects as well as `old`.
+
+        Another role or a shorter session would mislead reviewers.
+        """
         is_same = (str(self), self.role, self.audience) == (str(old), old.role, old.audience)
         return is_same and not self.unsigned and self.session >= old.session and self.use_within <= old.use_within

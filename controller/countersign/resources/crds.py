@@ -1,6 +1,8 @@
-"""The CRDs, generated from the models of resources/schema; tests/chart/manifests.py writes them into the chart.
+"""The CRDs, generated from the models of resources/schema; tests/chart/manifests.py writes them
+into the chart.
 
-They are structural and closed: the API server drops unknown fields, or refuses them under strict field validation.
+They are structural and closed: the API server drops unknown fields, or refuses them under strict
+field validation.
 """
 
 from collections.abc import Mapping
@@ -16,7 +18,8 @@ _DROPPED: Final = frozenset({"title", "$defs", "$ref", "anyOf", "const"})
 
 Schema = dict[str, Any]
 
-# GitOps tools create a missing CRD, and never delete one: that would delete every signature (docs/gitops.md).
+# GitOps tools create a missing CRD, and never delete one: that would delete every signature
+# (docs/gitops.md).
 _LEFT_TO_THE_OPERATOR: Final = {
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
@@ -144,7 +147,10 @@ def _resolved(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
 
 
 def _default(value: object) -> Schema:
-    """An object defaults to {}: the defaults of its own fields fill it. What is empty or absent needs none."""
+    """An object defaults to {}: the defaults of its own fields fill it.
+
+    What is empty or absent needs none.
+    """
     if isinstance(value, Mapping):
         return {"default": {}}
     return {} if value is None or value in ("", [], ()) else {"default": value}

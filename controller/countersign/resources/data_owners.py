@@ -1,7 +1,10 @@
-"""Other projects' kinds that hold data. When one is deleted, its controller deletes its claims or its contents.
+"""Other projects' kinds that hold data.
 
-The table leaves out kinds that agents delete every day, and kinds that own scratch data. The operator finds other owners by
-their claims (cluster_state/owners.py). Teams list more kinds in their environments.
+When one is deleted, its controller deletes its claims or its contents.
+
+The table leaves out kinds that agents delete every day, and kinds that own scratch data. The
+operator finds other owners by their claims (cluster_state/owners.py). Teams list more kinds in
+their environments.
 """
 
 from collections.abc import Mapping
@@ -13,7 +16,10 @@ from countersign.resources.types import GroupResource
 
 @dataclass(frozen=True, slots=True)
 class DataOwner:
-    """`words`: the name of the kind for people. `label`: claims without ownerReferences have this label, with the object's name as its value."""
+    """`words`: the name of the kind for people.
+
+    `label`: claims without ownerReferences have this label, with the object's name as its value.
+    """
 
     resource: GroupResource
     words: str
@@ -33,7 +39,10 @@ _DEPLOYERS: Final = (
     _row("helmreleases.helm.toolkit.fluxcd.io", "Flux HelmRelease"),
 )
 DEPLOYERS: Final = frozenset(row.resource for row in _DEPLOYERS)
-"""Their controllers delete what they deployed or adopted, in any namespace. No ownerReference shows what that is."""
+"""Their controllers delete what they deployed or adopted, in any namespace.
+
+No ownerReference shows what that is.
+"""
 
 _ROWS: Final = (
     *_DEPLOYERS,
@@ -98,12 +107,17 @@ NAMESPACE_FOUNDERS: Final = (
     "operator.tigera.io/APIServer",
     "operator.tigera.io/Installation",
 )
-"""Kinds, as `group/Kind`, whose controllers create namespaces, and delete them with the object. Teams list more."""
+"""Kinds, as `group/Kind`, whose controllers create namespaces, and delete them with the object.
+
+Teams list more.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """Further owners of data that the operator has found: whole kinds, and single objects of everyday kinds, by UID."""
+    """Further owners of data that the operator has found: whole kinds, and single objects of
+    everyday kinds, by UID.
+    """
 
     kinds: frozenset[GroupResource] = frozenset()
     objects: frozenset[tuple[GroupResource, str]] = frozenset()

@@ -1,4 +1,7 @@
-"""Digests of the parts of an object that a signature binds. Signatures cannot be migrated: never change what this module computes."""
+"""Digests of the parts of an object that a signature binds.
+
+Signatures cannot be migrated: never change what this module computes.
+"""
 
 import hashlib
 from typing import Any, Final
@@ -26,7 +29,10 @@ def sha256(value: Any) -> str:
 
 
 def digest_deleted(old: JsonObject, *, generation: bool = False) -> str:
-    """A deletion binds spec, finalizers and ownerReferences. A cascade that is added later invalidates the approval."""
+    """A deletion binds spec, finalizers and ownerReferences.
+
+    A cascade that is added later invalidates the approval.
+    """
     metadata = mapping(old, "metadata")
     bound: dict[str, Any] = {
         "spec": old.get("spec"),
@@ -39,7 +45,9 @@ def digest_deleted(old: JsonObject, *, generation: bool = False) -> str:
 
 
 def digest_written(new: JsonObject, *, generation: bool = False) -> str:
-    """A write binds everything except status, metadata set by the server, and our own labels and annotations."""
+    """A write binds everything except status, metadata set by the server, and our own labels and
+    annotations.
+    """
     metadata = {key: value for key, value in mapping(new, "metadata").items() if key not in _SERVER_SET}
     for marks in ("labels", "annotations"):
         kept = {key: value for key, value in mapping(metadata, marks).items() if not _is_ours(key)}

@@ -1,6 +1,7 @@
 """The table of guarded kinds. All other code derives from it.
 
-To guard another kind, add a row, and give the chart's roles rights on it. tests/chart/test_rbac.py names the missing ones.
+To guard another kind, add a row, and give the chart's roles rights on it. tests/chart/test_rbac.py
+names the missing ones.
 """
 
 from collections.abc import Mapping
@@ -27,11 +28,16 @@ _NOTHING: Final = Losses()
 class GuardedKind:
     """`words`: the name of the kind for people.
 
-    `signed`: the word for the kind in the names of change requests; the plural by default. Never change it, since replicas find requests by name.
-    `losses`: the data that is lost for good with one object. None: count the claims that would be deleted with it.
-    `namespace_in`: for a cluster-scoped kind, the field that names the namespace of the object. The environments of that namespace hold it, and `default`.
-    `runs`: whether the object runs something, or makes it reachable, so that people can create it again. Environments that only protect data do not hold
-    it. Machines never need signatures for it, since controllers replace such objects all day. Agents may add owners to new ones, and remove finalizers.
+    `signed`: the word for the kind in the names of change requests; the plural by default. Never
+    change it, since replicas find requests by name.
+    `losses`: the data that is lost for good with one object. None: count the claims that would be
+    deleted with it.
+    `namespace_in`: for a cluster-scoped kind, the field that names the namespace of the object. The
+    environments of that namespace hold it, and `default`.
+    `runs`: whether the object runs something, or makes it reachable, so that people can create it
+    again. Environments that only protect data do not hold it. Machines never need signatures for
+    it, since controllers replace such objects all day. Agents may add owners to new ones, and
+    remove finalizers.
     """
 
     resource: GroupResource
@@ -105,10 +111,16 @@ BUILT_IN: Final = frozenset(row.resource for row in (*DELETIONS, *_OF_OTHERS) if
 
 RUNNING: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
 SHARED: Final = frozenset(row.resource for row in DELETIONS if row.runs and not row.namespaced)
-"""Nodes and classes: workloads of every environment may depend on them. Only agents need signatures to delete them."""
+"""Nodes and classes: workloads of every environment may depend on them.
+
+Only agents need signatures to delete them.
+"""
 
 NOTED: Final = frozenset(kind for kind in BUILT_IN | RUNNING if KINDS[kind].namespaced)
-"""Kinds on which the API server checks the note about the creator (policies/makers.py). On other kinds, anybody may write this note."""
+"""Kinds on which the API server checks the note about the creator (policies/makers.py).
+
+On other kinds, anybody may write this note.
+"""
 
 SCALED: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)
 """Kinds for which scaling to zero needs the same signatures as a deletion."""

@@ -1,4 +1,7 @@
-"""What a request for a cloud's token says that it will do. It tells one act from another, and never saves a signature (invariant 5)."""
+"""What a request for a cloud's token says that it will do.
+
+It tells one act from another, and never saves a signature (invariant 5).
+"""
 
 import json
 import re

@@ -1,4 +1,7 @@
-"""The marks on the volumes of an approved deletion, and its record. With them, people can undo the deletion (docs/rules.md, What is kept)."""
+"""The marks on the volumes of an approved deletion, and its record.
+
+With them, people can undo the deletion (docs/rules.md, What is kept).
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -21,12 +24,17 @@ from countersign.resources.types import Target
 
 RETAIN: Final = "Retain"
 OBJECTS: Final = "objects.json.gz"
-"""The member of a record with its claims: a JSON list of manifests. Earlier versions put other kinds there, too."""
+"""The member of a record with its claims: a JSON list of manifests.
+
+Earlier versions put other kinds there, too.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class KeptMark:
-    """The mark on a kept volume: its claim, its previous policy, the name of the record, and how long the volume is kept."""
+    """The mark on a kept volume: its claim, its previous policy, the name of the record, and how
+    long the volume is kept.
+    """
 
     namespace: str
     claim: str
@@ -45,7 +53,10 @@ class KeptMark:
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """A PersistentVolume. `uid_of_claim` is "" if it is free for any claim of that name. `mark`: None if it is not kept."""
+    """A PersistentVolume.
+
+    `uid_of_claim` is "" if it is free for any claim of that name. `mark`: None if it is not kept.
+    """
 
     name: str
     uid: str
@@ -75,7 +86,9 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A volume as a record lists it: `claim` is `NAMESPACE/NAME`, `uid` that of the claim, `policy` what it was before."""
+    """A volume as a record lists it: `claim` is `NAMESPACE/NAME`, `uid` that of the claim, `policy`
+    what it was before.
+    """
 
     name: str
     claim: str
@@ -86,7 +99,10 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class KeptRecord:
-    """The record of a kept deletion. `undo`: the UIDs of the namespaces that should get the data back. `told`: its other members."""
+    """The record of a kept deletion.
+
+    `undo`: the UIDs of the namespaces that should get the data back. `told`: its other members.
+    """
 
     name: str
     uid: str
@@ -148,7 +164,10 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
 
 
 def _mark(written: str) -> KeptMark | None:
-    """The mark in an annotation. None if it is not valid, since everybody who may write volumes can write this annotation."""
+    """The mark in an annotation.
+
+    None if it is not valid, since everybody who may write volumes can write this annotation.
+    """
     try:
         found = parse(written)
         until = parse_time(text(found, "until"))

@@ -1,4 +1,7 @@
-"""The label `protected` on namespaces. With it, the API server selects the namespaces where people or machines need signatures too."""
+"""The label `protected` on namespaces.
+
+With it, the API server selects the namespaces where people or machines need signatures too.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
@@ -13,11 +16,16 @@ _VALUES: Final[Mapping[tuple[ProtectFrom, ProtectFrom], str]] = {
     (_AGENTS, _EVERYONE): "Everyone-on-trial",
     (_PEOPLE, _EVERYONE): "People-and-Everyone-on-trial",
 }
-"""The label's value for two levels: the strictest of the environments in Enforce mode, and the strictest of all environments."""
+"""The label's value for two levels: the strictest of the environments in Enforce mode, and the
+strictest of all environments.
+"""
 
 
 def level_of(namespace: Namespace, environments: Iterable[ProtectedEnvironment]) -> str | None:
-    """The label's value. None if only agents are held back there, since the guards find agents by their names."""
+    """The label's value.
+
+    None if only agents are held back there, since the guards find agents by their names.
+    """
     covering = [each for each in environments if each.covers(namespace.meta.name, namespace.labels)]
     return _VALUES.get((_strictest(each for each in covering if each.mode is Mode.ENFORCE), _strictest(covering)))
 

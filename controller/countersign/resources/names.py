@@ -1,4 +1,6 @@
-"""Names that cannot change between releases, since signatures, labels and people's manifests contain them."""
+"""Names that cannot change between releases, since signatures, labels and people's manifests
+contain them.
+"""
 
 from typing import Final
 
@@ -9,13 +11,19 @@ SIGNED_AS: Final = f"{GROUP}/v1alpha1"
 """Part of every signed text. It never changes."""
 
 MOST_AT_ONCE: Final = 100
-"""The most change requests that one signature may cover. A person can still read so many names, and each Approval has room for the lines."""
+"""The most change requests that one signature may cover.
+
+A person can still read so many names, and each Approval has room for the lines.
+"""
 
 LABEL_AGENT: Final = f"{GROUP}/agent"
 LABEL_PROTECTED: Final = f"{GROUP}/protected"
 LABEL_ACCOUNTS: Final = f"{GROUP}/accounts"
 ALL_AGENTS: Final = "agents"
-"""The label's value on a namespace in which each account is an agent. `add agent` creates such a namespace."""
+"""The label's value on a namespace in which each account is an agent.
+
+`add agent` creates such a namespace.
+"""
 LABEL_PERSON: Final = f"{GROUP}/made-by"
 """On objects that a person has created in namespaces where people are held back too."""
 
@@ -37,7 +45,10 @@ OUTDATED: Final = "TargetChanged"
 """The reason in the conditions of a request whose target is no longer what somebody asked about."""
 
 LABEL_KEPT: Final = f"{GROUP}/kept"
-"""On the volumes of an approved deletion, and on its record. The annotation of this name on a volume says whose it was (resources/kept.py)."""
+"""On the volumes of an approved deletion, and on its record.
+
+The annotation of this name on a volume says whose it was (resources/kept.py).
+"""
 ANNOTATION_KEPT: Final = LABEL_KEPT
 ANNOTATION_UNDO: Final = f"{GROUP}/undo"
 ANNOTATION_UNDONE: Final = f"{GROUP}/undone"
@@ -45,10 +56,15 @@ ANNOTATION_DISCARD: Final = f"{GROUP}/discard"
 """On a record. With these, people ask the operator to bring the data back, or to delete it now."""
 
 ANNOTATION_REVOKED: Final = f"{GROUP}/revoked"
-"""On a record: people have undone something that its signatures cover. The operator then ends them, by the condition UNDONE of the change request."""
+"""On a record: people have undone something that its signatures cover.
+
+The operator then ends them, by the condition UNDONE of the change request.
+"""
 UNDONE: Final = "Undone"
 ANNOTATION_UNUSED: Final = f"{GROUP}/unused"
-"""On the record of a namespace: its signatures have ended, and the namespace and its claims were still there."""
+"""On the record of a namespace: its signatures have ended, and the namespace and its claims were
+still there.
+"""
 OWN_WORK: Final = "own-work-"
 """Begins the name of a record that nobody has signed for. The UID of its claim follows."""
 
@@ -56,14 +72,19 @@ LABEL_HISTORY: Final = f"{GROUP}/history"
 """On each kept change (history/entry.py)."""
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"
-"""In the extra fields of our own access reviews. It shows that the operator only asks, and that no agent tries the access."""
+"""In the extra fields of our own access reviews.
+
+It shows that the operator only asks, and that no agent tries the access.
+"""
 
 DEFAULT_ENVIRONMENT: Final = "default"
 
 HOME: Final = "https://github.com/ORGANISATION/countersign"
 """A release puts in who publishes it."""
 MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
-"""Where people read the manual: on the web, or in their checkout if nobody has published this tree."""
+"""Where people read the manual: on the web, or in their checkout if nobody has published this
+tree.
+"""
 
 LOGIN: Final = "serviceaccounts/login"
 """The target's resource in a change request for tokens of a cloud account."""
@@ -71,12 +92,20 @@ LOGIN: Final = "serviceaccounts/login"
 DOOR: Final = "/rules"
 """The webhook's path for requests that meet a row of rules/table.py."""
 UNANSWERED: Final = "/nothing-was-changed/countersign-does-not-answer/tell-a-human"
-"""Ends the paths for reviews. If the webhook does not answer, the API server shows the path to the agent."""
+"""Ends the paths for reviews.
+
+If the webhook does not answer, the API server shows the path to the agent.
+"""
 ANNOTATION_ANSWERS: Final = f"{GROUP}/answers"
-"""On the webhook's pods: the paths that they answer besides /validate. The operator waits until all pods have it."""
+"""On the webhook's pods: the paths that they answer besides /validate.
+
+The operator waits until all pods have it.
+"""
 
 HEARTBEAT: Final = "heartbeat"
-"""The entry and the path of the webhook that the operator uses to check whether the API server can reach it."""
+"""The entry and the path of the webhook that the operator uses to check whether the API server can
+reach it.
+"""
 HEARD: Final = "countersign: the webhook answers"
 """Its answer, as a warning."""
 

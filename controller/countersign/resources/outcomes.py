@@ -1,4 +1,7 @@
-"""The verdicts of reviewers, and the outcomes of change requests. They are not in `types`, since `kubectl countersign` would need 50 ms to load that."""
+"""The verdicts of reviewers, and the outcomes of change requests.
+
+They are not in `types`, since `kubectl countersign` would need 50 ms to load that.
+"""
 
 from enum import StrEnum
 

@@ -1,4 +1,6 @@
-"""Kinds from which controllers create pods, or whose controllers act as an account that the object names; and what a pod may have."""
+"""Kinds from which controllers create pods, or whose controllers act as an account that the object
+names; and what a pod may have.
+"""
 
 from typing import Final
 
@@ -46,6 +48,7 @@ HARMLESS_CAPABILITIES: Final = frozenset(
         "SYS_RESOURCE",
     ]
 )
-"""Give a container no further power over its node: those of Pod Security's level `baseline` (k8s.io/pod-security-admission
-policy/check_capabilities_baseline.go), and those that `kubectl debug`, service meshes and databases usually add.
+"""Give a container no further power over its node: those of Pod Security's level `baseline`
+(k8s.io/pod-security-admission policy/check_capabilities_baseline.go), and those that `kubectl
+debug`, service meshes and databases usually add.
 """

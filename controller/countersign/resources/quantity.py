@@ -9,6 +9,8 @@ _UNITS: Final = {unit: 1000.0**power for power, unit in enumerate(("", "k", "M",
 
 
 def bytes_in(quantity: str) -> float:
-    """The size in bytes; 0 for a text that is no quantity (https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/quantity/)."""
+    """The size in bytes; 0 for a text that is no quantity
+    (https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/quantity/).
+    """
     found = re.fullmatch(r"(\d+(?:\.\d+)?(?:e\d+)?)([kMGTPE]?|[KMGTPE]i)", quantity)
     return float(found[1]) * _UNITS[found[2]] if found else 0.0

@@ -69,8 +69,9 @@ class Meta:
 class Subject:
     """One way to recognise a requester. All fields given must match.
 
-    ServiceAccount: `namespace` and `name` ("*" for every account of the namespace). User: `name` is an anchored glob (`*` and `?`).
-    Group: `name` exactly. `groups`: all of them must be held. `extra`: for each key one of the values (globs).
+    ServiceAccount: `namespace` and `name` ("*" for every account of the namespace). User: `name` is
+    an anchored glob (`*` and `?`). Group: `name` exactly. `groups`: all of them must be held.
+    `extra`: for each key one of the values (globs).
     """
 
     kind: SubjectKind
@@ -90,7 +91,9 @@ class AgentIdentity:
 
 @dataclass(frozen=True, slots=True)
 class ReviewerKey:
-    """`public_key` is the text of one OpenSSH public key line (type and base64, comment optional)."""
+    """`public_key` is the text of one OpenSSH public key line (type and base64, comment
+    optional).
+    """
 
     name: str
     public_key: str
@@ -99,7 +102,8 @@ class ReviewerKey:
 
 @dataclass(frozen=True, slots=True)
 class Reviewer:
-    """`known_as`: the folded usernames (resources/usernames.py), to find out whether this person may not sign.
+    """`known_as`: the folded usernames (resources/usernames.py), to find out whether this person
+    may not sign.
 
     `confirming_keys` let through what this person asks for, and sign for nobody else.
     """
@@ -136,7 +140,8 @@ class Selector:
         return not self.match_labels and not self.match_expressions
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        for key, value in self.match_labels.items():  # a loop is faster than all(), and each decision asks every environment
+        # A loop is faster than all(), and each decision asks every environment.
+        for key, value in self.match_labels.items():
             if labels.get(key) != value:
                 return False
         return not self.match_expressions or all(_holds(requirement, labels) for requirement in self.match_expressions)
@@ -167,7 +172,10 @@ class ApprovalRules:
 
 @dataclass(frozen=True, slots=True)
 class Lockdown:
-    """A guard was tampered with. Until people lift `incident`, all guarded changes by agents are refused. `what` is a sentence."""
+    """A guard was tampered with.
+
+    Until people lift `incident`, all guarded changes by agents are refused. `what` is a sentence.
+    """
 
     incident: str
     since: datetime
@@ -189,11 +197,13 @@ KEEP_DELETED: Final = timedelta(days=7)
 
 @dataclass(frozen=True, slots=True)
 class ProtectedEnvironment:
-    """A set of namespaces (by `selector`, less `exclude`) and the listed kinds in them; `resources` adds to the built-in kinds.
+    """A set of namespaces (by `selector`, less `exclude`) and the listed kinds in them; `resources`
+    adds to the built-in kinds.
 
     `keep_deleted`: how long what people sign away can be brought back; zero is not at all.
-    `people_confirm`: whether people may let their own requests through by a touch, in place of signatures.
-    `glass`, `lockdown` (from its status, which the operator alone writes) and `lockdown_lifted` (an incident) are those of `default`.
+    `people_confirm`: whether people may let their own requests through by a touch, in place of
+    signatures. `glass`, `lockdown` (from its status, which the operator alone writes) and
+    `lockdown_lifted` (an incident) are those of `default`.
     """
 
     meta: Meta
@@ -250,7 +260,10 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """`old` and `new` are "sha256:<hex>" or ""; `lines` are for people. `replicas`: how many `old` contains; it is not signed."""
+    """`old` and `new` are "sha256:<hex>" or ""; `lines` are for people.
+
+    `replicas`: how many `old` contains; it is not signed.
+    """
 
     old: str = ""
     new: str = ""
@@ -262,9 +275,12 @@ class Change:
 class Losses:
     """Losses that cannot be rebuilt. None: not counted for this kind of target.
 
-    `claims`: the names of the claims that would be deleted with their owner. `namespaces`: the namespaces of these claims.
-    `makers`: the usernames of the people who created the lost objects; "" stands for an unknown person. None: nobody has looked.
-    `data_makers`: those of them who created objects in a namespace that always own data, such as a Kafka topic.
+    `claims`: the names of the claims that would be deleted with their owner. `namespaces`: the
+    namespaces of these claims.
+    `makers`: the usernames of the people who created the lost objects; "" stands for an unknown
+    person. None: nobody has looked.
+    `data_makers`: those of them who created objects in a namespace that always own data, such as a
+    Kafka topic.
     """
 
     volumes: int | None = None
@@ -274,19 +290,27 @@ class Losses:
     makers: frozenset[str] | None = field(default=None, compare=False)
     data_makers: frozenset[str] | None = field(default=None, compare=False)
     owns_surely: bool = field(default=False, compare=False)
-    """Whether the target is known to own one of the claims. The others have owners that could not be read."""
+    """Whether the target is known to own one of the claims.
+
+    The others have owners that could not be read.
+    """
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each maker, with the name of one object of theirs."""
 
     def exceed(self, signed: "Losses") -> bool:
-        """Whether more would be lost than was signed for. Older requests for a Service did not count its load balancer."""
+        """Whether more would be lost than was signed for.
+
+        Older requests for a Service did not count its load balancer.
+        """
         balancers = signed.load_balancers is not None and (self.load_balancers or 0) > signed.load_balancers
         return (self.volumes or 0) > (signed.volumes or 0) or balancers
 
 
 @dataclass(frozen=True, slots=True)
 class Requester:
-    """`key` names the requester in the act (docs/rules.md, requester.key); `agents` and `sponsors` are sorted."""
+    """`key` names the requester in the act (docs/rules.md, requester.key); `agents` and `sponsors`
+    are sorted.
+    """
 
     username: str
     key: str
@@ -308,7 +332,9 @@ class ChangeRequest:
     round: int
     expires_at: datetime
     statement: str | None = ""
-    """None: the statement that follows from the other fields (signatures/statement.py), of which memory keeps no copy."""
+    """None: the statement that follows from the other fields (signatures/statement.py), of which
+    memory keeps no copy.
+    """
     executed: bool = False
     """Whether the status says `Executed`. This can only end a round, and never allows a request."""
     undone: bool = False
@@ -338,9 +364,11 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """A namespace as classification and protection need it; `digest` is what a deletion of it binds (docs/rules.md, Digests), `owners` are UIDs.
+    """A namespace as classification and protection need it; `digest` is what a deletion of it binds
+    (docs/rules.md, Digests), `owners` are UIDs.
 
-    Our view keeps only the labels that environments select by, and our own annotations. People may write megabytes of others.
+    Our view keeps only the labels that environments select by, and our own annotations. People may
+    write megabytes of others.
     """
 
     meta: Meta

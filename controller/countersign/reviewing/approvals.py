@@ -18,7 +18,9 @@ _OUR_REFUSAL: Final = re.compile(rf"(?:{_WEBHOOK}|{_POLICY}): (?!COUNTERSIGN COU
 
 
 def why_refused(answer: str) -> str:
-    """What a reviewer reads when the API server has refused their Approval: Countersign's own sentence, never a machine's error."""
+    """What a reviewer reads when the API server has refused their Approval: Countersign's own
+    sentence, never a machine's error.
+    """
     ours = _OUR_REFUSAL.search(answer)
     return ours[1] if ours else "Countersign takes no signatures at the moment. This was not signed. Tell your platform team."
 
@@ -47,7 +49,10 @@ def under_another_name(approval: Json) -> Json:
 
 
 def statement_of(request: JsonObject) -> str:
-    """The statement, made from the fields: what people read here is what they sign. Raises CountersignError."""
+    """The statement, made from the fields: what people read here is what they sign.
+
+    Raises CountersignError.
+    """
     from countersign.resources.schema import parse_change_request  # noqa: PLC0415  # they take longer than most commands
     from countersign.signatures.statement import render  # noqa: PLC0415  # they take longer than most commands
 

@@ -1,4 +1,7 @@
-"""What a change request says to people, at a terminal and on the page. It reads plain JSON, since loading our schemas takes longer than most commands."""
+"""What a change request says to people, at a terminal and on the page.
+
+It reads plain JSON, since loading our schemas takes longer than most commands.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -11,12 +14,16 @@ from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import Outcome
 
 LEFT_OUT: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
-"""Matches a line of a change that was cut, and the line that stands for lines that were left out (signatures/statement.py)."""
+"""Matches a line of a change that was cut, and the line that stands for lines that were left out
+(signatures/statement.py).
+"""
 
 _CONFIRMING: Final = re.compile(
     r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
 )
-"""Matches the lines of a change that registers a person, or a key, for that person's own changes alone."""
+"""Matches the lines of a change that registers a person, or a key, for that person's own changes
+alone.
+"""
 
 _VERBS: Final = {"UPDATE": "Change", "exec": "Enter", "token": "Get a token of", "login": "Log in to a cloud as"}
 _OTHER_KINDS: Final = {
@@ -33,12 +40,19 @@ _TOGETHER: Final = timedelta(minutes=5)
 
 
 def latest_rounds(requests: Sequence[JsonObject]) -> dict[str, JsonObject]:
-    """The latest request for each act. If a deletion would now destroy more than its request says, there is a new request, and only that can be signed."""
+    """The latest request for each act.
+
+    If a deletion would now destroy more than its request says, there is a new request, and only
+    that can be signed.
+    """
     return {act_of(each): each for each in sorted(requests, key=round_of)}
 
 
 def act_of(request: JsonObject) -> str:
-    """A text that identifies the act of a request in this cluster. `Act` has the same fields, but takes long to load."""
+    """A text that identifies the act of a request in this cluster.
+
+    `Act` has the same fields, but takes long to load.
+    """
     spec = mapping(request, "spec")
     change, target = mapping(spec, "change"), {**mapping(spec, "target"), "version": ""}
     return canonical([spec.get("operation"), target, change.get("old"), change.get("new"), text(spec, "requester", "key")])
@@ -90,12 +104,18 @@ def is_namespace(request: JsonObject) -> bool:
 
 
 def deletes(request: JsonObject) -> bool:
-    """Whether it deletes something that runs or holds data. People read the deletion of one of our settings as a change, by its lines."""
+    """Whether it deletes something that runs or holds data.
+
+    People read the deletion of one of our settings as a change, by its lines.
+    """
     return text(request, "spec", "operation") == "DELETE" and text(request, "spec", "target", "group") != GROUP
 
 
 def is_stop(request: JsonObject) -> bool:
-    """Whether it scales a workload to zero. Its one line has the number of replicas (decision/replicas.py)."""
+    """Whether it scales a workload to zero.
+
+    Its one line has the number of replicas (decision/replicas.py).
+    """
     return text(request, "spec", "operation") == "UPDATE" and text(request, "spec", "target", "group") == "apps"
 
 
@@ -126,7 +146,10 @@ def signers_of(request: JsonObject) -> list[str]:
 
 
 def can_sign(reviewer: str, request: JsonObject) -> bool:
-    """Whether this Reviewer can sign, as the status says. It lists 1,023 names in alphabetical order, then "and 7 more": that may include later names."""
+    """Whether this Reviewer can sign, as the status says.
+
+    It lists 1,023 names in alphabetical order, then "and 7 more": that may include later names.
+    """
     able = items(request, "status", "eligibleReviewers")
     return reviewer in able or (len(able) > 1 and " " in able[-1] and reviewer > able[-2])
 
@@ -146,7 +169,10 @@ def in_short(names: Sequence[str], most: int = 20, between: str = ", ") -> str:
 
 
 def signed_of(request: JsonObject) -> str:
-    """Who has signed, and how many people must sign now. The number may have changed since the request was created."""
+    """Who has signed, and how many people must sign now.
+
+    The number may have changed since the request was created.
+    """
     return text(request, "status", "signed") or f"0 of {mapping(request, 'spec').get('required')}"
 
 
@@ -157,9 +183,11 @@ def in_words(losses: Mapping[str, int]) -> str:
 
 
 def fits_a_list(request: JsonObject) -> bool:
-    """Whether one line can describe the whole change, so that people can sign for it together with others.
+    """Whether one line can describe the whole change, so that people can sign for it together with
+    others.
 
-    Changes of our settings are read alone, except those that let people confirm their own changes by a touch: there may be forty of them.
+    Changes of our settings are read alone, except those that let people confirm their own changes
+    by a touch: there may be forty of them.
     """
     spec = mapping(request, "spec")
     target, lines = mapping(spec, "target"), items(spec, "change", "lines")
@@ -194,7 +222,9 @@ def day_of(day: date, now: datetime) -> str:
 
 
 def together(requests: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
-    """Groups of requests that people can sign at once: from one requester, and in one namespace or within minutes."""
+    """Groups of requests that people can sign at once: from one requester, and in one namespace or
+    within minutes.
+    """
     by_requester: dict[str, list[list[JsonObject]]] = {}
     for request in sorted(filter(fits_a_list, requests), key=ends):
         pieces = by_requester.setdefault(text(request, "spec", "requester", "key"), [])
@@ -212,5 +242,8 @@ def _follows(request: JsonObject, before: JsonObject) -> bool:
 
 
 def ends(request: JsonObject) -> datetime:
-    """When the request expires. All requests live equally long, so this also orders them by creation."""
+    """When the request expires.
+
+    All requests live equally long, so this also orders them by creation.
+    """
     return parse_time(text(request, "spec", "expiresAt"))

@@ -1,4 +1,7 @@
-"""The last moment at which a login can change a cloud. The signed text has only its length: nobody knows yet when people will sign."""
+"""The last moment at which a login can change a cloud.
+
+The signed text has only its length: nobody knows yet when people will sign.
+"""
 
 import re
 from datetime import UTC, datetime, timedelta

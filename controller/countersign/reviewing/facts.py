@@ -1,4 +1,7 @@
-"""What a reviewer needs to know before signing, in the order in which they need it. A phone shows `deciding` without scrolling."""
+"""What a reviewer needs to know before signing, in the order in which they need it.
+
+A phone shows `deciding` without scrolling.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -38,9 +41,12 @@ _NOTHING: Final = "nothing, if it is brought back in time"
 
 
 class Fact(NamedTuple):
-    """A title and its lines; without lines there is nothing to show. `grave`: it must catch the eye. `when` continues the title.
+    """A title and its lines; without lines there is nothing to show.
 
-    `folds`: the requester can make it long, so the page shows its beginning first. Otherwise it could push the losses off the screen.
+    `grave`: it must catch the eye. `when` continues the title.
+
+    `folds`: the requester can make it long, so the page shows its beginning first. Otherwise it
+    could push the losses off the screen.
     """
 
     title: str
@@ -83,7 +89,10 @@ def reason_of(request: JsonObject) -> str:
 
 
 def undoing(request: JsonObject, now: datetime) -> Sequence[str]:
-    """Who may undo it, and the command. Empty unless the deletion was made, and something of it is kept."""
+    """Who may undo it, and the command.
+
+    Empty unless the deletion was made, and something of it is kept.
+    """
     fate = fate_of(request, now)
     if fate is None or not fate.back or outcome_of(request) != Outcome.EXECUTED:
         return ()
@@ -114,7 +123,9 @@ def _meanwhile(requests: Sequence[JsonObject]) -> Fact:
 
 
 def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
-    """Warnings stand before the lines of a change, since an agent could hide them behind many lines."""
+    """Warnings stand before the lines of a change, since an agent could hide them behind many
+    lines.
+    """
     yield Fact("Protected", ["also from people"] if is_protected(request) else [], grave=True)
     if not deletes(request) and not is_stop(request):
         operation, lines = text(request, "spec", "operation"), items(request, "spec", "change", "lines")
@@ -171,7 +182,10 @@ def title_of_all(requests: Sequence[JsonObject]) -> str:
 
 
 def rows_of(requests: Sequence[JsonObject], now: datetime) -> Iterator[Row]:
-    """A row says only what is not the same for all: `lost_with_each` and `facts_of_all` say that. So the odd one stands out."""
+    """A row says only what is not the same for all: `lost_with_each` and `facts_of_all` say that.
+
+    So the odd one stands out.
+    """
     fates = _fates(requests, now)
     shared, times = _shared_losses(fates), Counter(map(change_of, requests))
     differing = [(words, say) for words, say in (("asked by", asked_by), ("reason:", reason_of)) if len(set(map(say, requests))) > 1]

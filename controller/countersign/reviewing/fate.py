@@ -1,6 +1,9 @@
-"""What a deletion takes for good, and what people can bring back. Page, terminal, lists and messages all ask `fate_of`.
+"""What a deletion takes for good, and what people can bring back.
 
-Only the part of the operator that keeps data knows it, and says it in `status.kept` (operator/keeping.py). What it does not promise there is lost.
+Page, terminal, lists and messages all ask `fate_of`.
+
+Only the part of the operator that keeps data knows it, and says it in `status.kept`
+(operator/keeping.py). What it does not promise there is lost.
 """
 
 import re
@@ -20,14 +23,23 @@ _KEPT: Final = re.compile(
     r"Kept (?:for (?P<span>(?:\d{1,5}[dhms]){1,4}) after the deletion|until (?P<day>\d{4}-\d\d-\d\d)): (?P<what>.*)\."
 )
 _WHOLE: Final = re.compile(r"[:;] (every object|the object and)")
-"""Matches a sentence that speaks of all objects. An operator that only copies workloads is silent about the others."""
+"""Matches a sentence that speaks of all objects.
+
+An operator that only copies workloads is silent about the others.
+"""
 _UNDONE: Final = "Brought back"
 _KNOWN: Final = frozenset({"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"})
-"""The API groups of which we know what a deletion takes along. Other kinds have controllers that may delete anything, also outside the cluster."""
+"""The API groups of which we know what a deletion takes along.
+
+Other kinds have controllers that may delete anything, also outside the cluster.
+"""
 
 
 class Fate(NamedTuple):
-    """`when`: such as "until 29 December". `lost` is empty only if the operator has looked. `since`: what became of the kept data."""
+    """`when`: such as "until 29 December". `lost` is empty only if the operator has looked.
+
+    `since`: what became of the kept data.
+    """
 
     lost: Sequence[str] = ()
     back: Sequence[str] = ()
@@ -68,7 +80,8 @@ def _unseen(request: JsonObject, lost: Sequence[str]) -> list[str]:
 def back_until(said: str, outcome: str, now: datetime) -> str:
     """How long people can bring it back, by the sentence `kept`; "" if they cannot.
 
-    Before the signature, the day is that of a deletion made now. A later one is kept longer. For less than a day, a day would promise too much.
+    Before the signature, the day is that of a deletion made now. A later one is kept longer. For
+    less than a day, a day would promise too much.
     """
     kept = _KEPT.match(said)
     if kept is None:

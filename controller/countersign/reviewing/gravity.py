@@ -1,4 +1,6 @@
-"""How grave a change request is: where it stands in a list, and whether people type its name before they sign."""
+"""How grave a change request is: where it stands in a list, and whether people type its name before
+they sign.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -24,7 +26,9 @@ def use_of(request: JsonObject) -> Use:
 
 
 def needs_name(request: JsonObject, now: datetime) -> bool:
-    """Whether the target is protected from people, is in use, or takes with it what cannot be brought back. What nobody knows counts as yes."""
+    """Whether the target is protected from people, is in use, or takes with it what cannot be
+    brought back. What nobody knows counts as yes.
+    """
     fate = fate_of(request, now)
     return is_protected(request) or use_of(request) is not Use.UNUSED or bool(fate and fate.lost)
 

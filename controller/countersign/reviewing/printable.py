@@ -7,7 +7,9 @@ _UNSEEN: Final = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
 
 
 def printable(text: str) -> str:
-    """The text without control characters, escapes and changes of direction, which a terminal would execute. Line feeds stay."""
+    """The text without control characters, escapes and changes of direction, which a terminal would
+    execute. Line feeds stay.
+    """
     if text.isprintable():  # much faster
         return text
     return "".join(

@@ -1,6 +1,8 @@
-"""Judges requests that give an agent the rights of a ServiceAccount: a workload, a token, or a shell in a pod.
+"""Judges requests that give an agent the rights of a ServiceAccount: a workload, a token, or a
+shell in a pod.
 
-People can sign for what ends by itself and leads no further. Nobody can sign for what leads to our settings, our guards or a second human.
+People can sign for what ends by itself and leads no further. Nobody can sign for what leads to our
+settings, our guards or a second human.
 """
 
 from collections.abc import Callable
@@ -119,14 +121,16 @@ def _closed(case: Case, deed: str) -> str:
 def of_somebody(account: Term, *, asks: bool = False) -> Callable[[Known], str]:
     """CEL: whether the account is stronger, or an agent's, and not the requester's own.
 
-    `asks`: the API server also asks its authorizers for the two most usual rights, since the account may be stronger by now.
-    An expression has room for two questions (k8s.io/apiserver pkg/apis/cel/config.go).
+    `asks`: the API server also asks its authorizers for the two most usual rights, since the
+    account may be stronger by now. An expression has room for two questions (k8s.io/apiserver
+    pkg/apis/cel/config.go).
     """
 
     def narrow(known: Known) -> str:
         home = NAMESPACE.cel
         ways = [known.among({*known.strength.accounts, *known.agents} - BUILT_IN, "name")]
-        # A pattern is shorter than the list. The webhook knows which of these are the cluster's own controllers.
+        # A pattern is shorter than the list. The webhook knows which of these are the cluster's own
+        # controllers.
         others = {name for _, name in BUILT_IN if not name.endswith("-controller")}
         ways.append(f'{home} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {known.one_of(others, "name")})')
         if asks:

@@ -1,4 +1,5 @@
-"""What a signature covers if it opens a ServiceAccount to an agent (docs/rules.md, What a signature can open).
+"""What a signature covers if it opens a ServiceAccount to an agent (docs/rules.md, What a signature
+can open).
 
 Signatures cannot be migrated: never change the digests that this module computes.
 """
@@ -60,7 +61,8 @@ def workload(case: Case) -> tuple[Json, tuple[str, ...]]:
         bound["mounts"] = mounts
         shown += [("mounts", [text(mount, "mountPath") for mount, _ in each]) for each in mounts if each]
     bound["environment"] = [[*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)]
-    shown += [("env", [each.get("name", each) for each in given]) for given in bound["environment"] if given]  # values may be secret
+    # Values may be secret.
+    shown += [("env", [each.get("name", each) for each in given]) for given in bound["environment"] if given]
     if notes := {key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED}:
         bound["annotations"] = notes
         shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
@@ -68,7 +70,10 @@ def workload(case: Case) -> tuple[Json, tuple[str, ...]]:
 
 
 def has_secrets(pod: JsonObject) -> bool:
-    """Whether a pod has a Secret in its files or its environment. It may be the token of another account."""
+    """Whether a pod has a Secret in its files or its environment.
+
+    It may be the token of another account.
+    """
     mounted = any("secret" in part or "csi" in part for volume in items(pod, "volumes") for part in _parts(volume))
     given = (source for each in _containers(pod) for source in (*items(each, "env"), *items(each, "envFrom")))
     return mounted or any("secretRef" in source or "secretKeyRef" in mapping(source, "valueFrom") for source in given)

@@ -1,4 +1,5 @@
-"""Judges the use of a ServiceAccount that a cloud trusts, by agents and by people who are held back (docs/cloud.md).
+"""Judges the use of a ServiceAccount that a cloud trusts, by agents and by people who are held back
+(docs/cloud.md).
 
 Signatures cannot be migrated: never change the digests that this module computes.
 """
@@ -42,7 +43,10 @@ def token(case: Case) -> Finding:
 
 
 def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Change:
-    """What people sign for. If several environments list the account, no entry can make the login look shorter than it is."""
+    """What people sign for.
+
+    If several environments list the account, no entry can make the login look shorter than it is.
+    """
     signature, session = min(each.use_within for each in entries), max(each.session for each in entries)
     plan = intent.plan
     bound = {

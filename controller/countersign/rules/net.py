@@ -1,4 +1,5 @@
-"""Compiles the table into entries of the webhook configuration, which select the requests that meet a row.
+"""Compiles the table into entries of the webhook configuration, which select the requests that meet
+a row.
 
 Where the webhook cannot be asked, policies refuse the same requests instead:
 
@@ -46,7 +47,8 @@ _ENTRIES: Final = dict.fromkeys(("pods/attach", "pods/exec"), _PODS) | dict.from
     ("configmaps", "secrets", "serviceaccounts", "serviceaccounts/token", "pods/portforward"), _NEAR
 )
 _KIND: Final = 'request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")'
-# The API server allows 100,000 characters in an expression. An entry has one for all its rows, a policy one for each.
+# The API server allows 100,000 characters in an expression. An entry has one for all its rows, a
+# policy one for each.
 _MOST_AGENTS: Final = 45_000
 _ENTRY_ROOM: Final = 4_000
 _POLICY_ROOM: Final = 18_000
@@ -82,7 +84,8 @@ def net(
     clouds = {place for place, _ in known.cloud}
     placed = _placed(site, environments)
     entering = placed.pop(_PODS)
-    # Only the webhook can read a pod, so it gets each `exec`. Older versions judge it at their own path, and leave a part to a policy.
+    # Only the webhook can read a pod, so it gets each `exec`. Older versions judge it at their own
+    # path, and leave a part to a policy.
     entries = [entry(site, _PODS, _rules(entering), by_agents(shards)) | ({} if site.older_webhooks else _door(site))]
     if site.older_webhooks:
         placed[_NEAR] += [
@@ -109,7 +112,10 @@ def _trusted(environments: Iterable[ProtectedEnvironment]) -> set[Named]:
 
 
 def _for_people(site: Site, strength: Strength, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> Iterator[Json]:
-    """Entries for the cloud accounts of environments that hold people back. Kubelets and controllers never match."""
+    """Entries for the cloud accounts of environments that hold people back.
+
+    Kubelets and controllers never match.
+    """
     holding = [each for each in environments if each.protect_from is not ProtectFrom.AGENTS]
     strict = _trusted(each for each in holding if each.mode is Mode.ENFORCE)
     rows = [
@@ -128,13 +134,16 @@ def _for_people(site: Site, strength: Strength, shards: Sequence[Shard], environ
 
 
 def _placed(site: Site, environments: Sequence[ProtectedEnvironment]) -> dict[str, list[tuple[Row, frozenset[_Ask]]]]:
-    """The rows of each entry. Kinds that others write all day have entries with a selector, which costs them next to nothing.
+    """The rows of each entry.
+
+    Kinds that others write all day have entries with a selector, which costs them next to nothing.
 
     Few requests write the kinds that hold data. So their protection does not depend on a label.
     """
     kinds = marked_kinds(site, environments)
     listed = [kind for each in environments for kind in each.resources if "." not in kind.group or kind.group.endswith(".k8s.io")]
-    held = [row.resource for row in DELETIONS if row.resource not in SHARED]  # each kubelet writes the status of its Node all the time
+    # Each kubelet writes the status of its Node all the time.
+    held = [row.resource for row in DELETIONS if row.resource not in SHARED]
     statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in (*held, *listed)]
     labelled = set(kinds) - set(DATA)
 
@@ -155,7 +164,10 @@ def _placed(site: Site, environments: Sequence[ProtectedEnvironment]) -> dict[st
 
 
 def _for_gardener(rows: _Rows) -> tuple[_Rows, _Rows]:
-    """The webhook gets what people may be able to sign for, outside of kube-system. Policies have the rest."""
+    """The webhook gets what people may be able to sign for, outside of kube-system.
+
+    Policies have the rest.
+    """
     inside = NAMESPACE.equals(KUBE_SYSTEM)
     refused = [(replace(row, when=inside & row.when) if row.account else row, asks) for row, asks in rows]
     return [(row, asks) for row, asks in rows if row.account], refused
@@ -166,7 +178,9 @@ def _door(site: Site) -> Json:
 
 
 def _entry(site: Site, name: str, rows: _Rows, selectors: Mapping[str, Json], shard: Shard, known: Known) -> Json:
-    """It has one condition: the API server evaluates each condition for everybody, but stops within one."""
+    """It has one condition: the API server evaluates each condition for everybody, but stops within
+    one.
+    """
     meets = " || ".join(_meets(row, asks, rows, known) for row, asks in rows)
     conditions = [condition("an-agent-meets-a-rule", f"({shard.only}) && [{_KIND}].exists(kind, {meets})")]
     made = entry(site, name, (), conditions) | _door(site) | {**selectors, "rules": constraints(*_rules(rows))["resourceRules"]}
@@ -177,7 +191,10 @@ def _entry(site: Site, name: str, rows: _Rows, selectors: Mapping[str, Json], sh
 
 
 def _policy(site: Site, name: str, rows: _Rows, selectors: Mapping[str, Json], shards: Sequence[Shard], known: Known) -> list[Guard]:
-    """It has a name that earlier versions use too. After a rollback, their operator has the right to change it."""
+    """It has a name that earlier versions use too.
+
+    After a rollback, their operator has the right to change it.
+    """
     checks = [refusal(f"!variables.agent || ![{_KIND}].exists(kind, {_meets(row, asks, rows, known)})", row.says) for row, asks in rows]
     return policy(site, f"countersign-{name}", agents_spec(shards, {**constraints(*_rules(rows)), **selectors}, checks))
 
@@ -203,7 +220,10 @@ def _meets(row: Row, asks: frozenset[_Ask], beside: _Rows, known: Known) -> str:
 
 
 def _one_of(asks: set[_Ask], others: set[_Ask]) -> str:
-    """CEL that tells these requests from the others. It compares only the fields in which they differ."""
+    """CEL that tells these requests from the others.
+
+    It compares only the fields in which they differ.
+    """
     tests = []
     for place, field in ((2, "request.operation"), (1, "kind"), (0, "request.resource.group")):
         values = {ask[place] for ask in asks}

@@ -1,4 +1,6 @@
-"""Where each kind has its pod, under which ServiceAccount the pod runs, and whether it reaches into its node."""
+"""Where each kind has its pod, under which ServiceAccount the pod runs, and whether it reaches into
+its node.
+"""
 
 from functools import reduce
 from typing import Final
@@ -52,7 +54,9 @@ NOTES, _OLD_NOTES = (
     for tree in (NEW, OLD)
 )
 _GAINS_NOTES: Final = NOTES.exists("note", lambda note: ~note.equals(RESTARTED) & ~NOTES.item(note).equals(_OLD_NOTES.item(note)))
-"""By a template's annotations, webhooks add containers and commands to the pods that a controller creates later."""
+"""By a template's annotations, webhooks add containers and commands to the pods that a controller
+creates later.
+"""
 RUNS_ANEW: Final = either(IS_NEW, ~POD.equals(_pod_of(OLD)), _GAINS_NOTES)
 """Scaling, labelling and restarting do not change the pod."""
 ACCOUNT: Final = POD.at("serviceAccountName", "default")

@@ -1,4 +1,7 @@
-"""Judges roles and bindings. RBAC lets agents pass their rights on, and Countersign would not hold back whoever gets them."""
+"""Judges roles and bindings.
+
+RBAC lets agents pass their rights on, and Countersign would not hold back whoever gets them.
+"""
 
 from collections.abc import Iterable
 from typing import Final
@@ -24,7 +27,10 @@ _LABELS, _OLD_LABELS = (tree.at("metadata.labels", {}) for tree in (NEW, OLD))
 
 
 def _is_relabelled(key: Term) -> Term:
-    """Whether another ClusterRole may now aggregate this one. None does by labels that each upgrade of a chart changes."""
+    """Whether another ClusterRole may now aggregate this one.
+
+    None does by labels that each upgrade of a chart changes.
+    """
     is_same = key.among(_OLD_LABELS) & _LABELS.item(key).equals(_OLD_LABELS.item(key))
     return ~key.starts("helm.sh/", "app.kubernetes.io/", LABEL_AGENT) & ~is_same
 
@@ -89,7 +95,10 @@ def _near(known: Known) -> str:
 
 
 def _gives(rights: Iterable[Right]) -> str:
-    """CEL: whether `rule` grants any of the rights. The API server compiles one long text much faster than many short ones."""
+    """CEL: whether `rule` grants any of the rights.
+
+    The API server compiles one long text much faster than many short ones.
+    """
     gathered: dict[tuple[str, tuple[str, ...]], set[str]] = {}
     for right in rights:
         # RBAC also accepts `*/SUBRESOURCE` (pkg/apis/rbac/v1/evaluation_helpers.go).

@@ -31,12 +31,17 @@ class Case:
 
 
 Finding: TypeAlias = Access | str | None
-"""What people can sign for; or why nobody can; or None if the rule has nothing against the request."""
+"""What people can sign for; or why nobody can; or None if the rule has nothing against the
+request.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What the operator knows. With it, the API server sends fewer requests. Too many names make a condition wider."""
+    """What the operator knows.
+
+    With it, the API server sends fewer requests. Too many names make a condition wider.
+    """
 
     strength: Strength
     agents: Collection[Named]
@@ -64,7 +69,10 @@ class Known:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One rule. A request meets it if `on` and `when` match. Then it is refused with `says`, unless the row has a `judge`."""
+    """One rule. A request meets it if `on` and `when` match.
+
+    Then it is refused with `says`, unless the row has a `judge`.
+    """
 
     name: str
     """In the decision log and the metrics. Never change it."""
@@ -76,11 +84,20 @@ class Row:
     """CEL that is true at least whenever `judge` finds something."""
     reads: Callable[[Request], Target] | None = None
     account: Term | None = None
-    """The ServiceAccount whose rights the agent would get. The variable `read` is the object that `reads` names."""
+    """The ServiceAccount whose rights the agent would get.
+
+    The variable `read` is the object that `reads` names.
+    """
     in_audit: bool = False
-    """Whether it also refuses while all environments are in Audit mode. Other rules only warn then."""
+    """Whether it also refuses while all environments are in Audit mode.
+
+    Other rules only warn then.
+    """
     cloud: bool = False
-    """Whether it is only for an `account` that is registered as a cloud's. It then also applies to people who are held back."""
+    """Whether it is only for an `account` that is registered as a cloud's.
+
+    It then also applies to people who are held back.
+    """
 
     def meets(self, request: Request) -> bool:
         part = f"/{request.subresource}" if request.subresource else ""

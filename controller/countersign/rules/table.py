@@ -1,6 +1,9 @@
-"""What an agent's request means, besides deletions: one row for each rule. The first refusal counts.
+"""What an agent's request means, besides deletions: one row for each rule.
 
-The API server only selects the requests that meet a row (rules/net.py). The webhook judges and records them (webhook/door.py).
+The first refusal counts.
+
+The API server only selects the requests that meet a row (rules/net.py). The webhook judges and
+records them (webhook/door.py).
 """
 
 from collections.abc import Callable
@@ -76,7 +79,8 @@ _FOR_AGENTS: Final = (
         f"Agents may not finalize namespaces, since that skips the deletion of their contents. {_ASK}",
         in_audit=True,
     ),
-    # A status takes owners and finalizers too. Storage drivers delete the disk of a volume whose status says Released.
+    # A status takes owners and finalizers too. Storage drivers delete the disk of a volume whose
+    # status says Released.
     Row(
         "Status",
         [STATUSES],
@@ -164,7 +168,8 @@ _FOR_AGENTS: Final = (
         f"Agents may not write bootstrap tokens, with which nodes join the cluster. {APPLY}",
         _IN_KUBE_SYSTEM & NEW.at("type").equals("bootstrap.kubernetes.io/token"),
     ),
-    # EKS's map of cloud identities, and the CA of the API server's front proxy. A deletecollection has no name but the object's.
+    # EKS's map of cloud identities, and the CA of the API server's front proxy. A deletecollection
+    # has no name but the object's.
     Row(
         "IdentityMap",
         [Rule("", ["configmaps"], (*_WRITE, "DELETE"))],

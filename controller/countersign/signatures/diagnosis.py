@@ -1,4 +1,6 @@
-"""Explains why a signature does not match the statement, with the remedy. Repeating the same steps would not help.
+"""Explains why a signature does not match the statement, with the remedy.
+
+Repeating the same steps would not help.
 
 It never accepts a signature: only the exact statement counts (invariant 4).
 """

@@ -1,6 +1,8 @@
-"""What a browser signs with a passkey: the SSHSIG inside a small JSON document (WebAuthn, section 5.8.1; OpenSSH's PROTOCOL.u2f).
+"""What a browser signs with a passkey: the SSHSIG inside a small JSON document (WebAuthn, section
+5.8.1; OpenSSH's PROTOCOL.u2f).
 
-`ssh-keygen -Y verify` accepts all that is accepted here, and more: any origin, any extension, and what a foreign page asked for in a frame.
+`ssh-keygen -Y verify` accepts all that is accepted here, and more: any origin, any extension, and
+what a foreign page asked for in a frame.
 """
 
 import json
@@ -16,7 +18,10 @@ _AUTHENTICATOR_DATA: Final = 32 + 1 + 4  # the hash of the site's name, flags, c
 
 
 def read_client_data(reader: Reader, site: str) -> bytes:
-    """The document as the browser wrote it. Raises WireFault unless it comes from a page of this site itself."""
+    """The document as the browser wrote it.
+
+    Raises WireFault unless it comes from a page of this site itself.
+    """
     origin, document, extensions = reader.text(), reader.string(), reader.string()
     if origin != f"https://{site}":
         raise WireFault(f"it was made at {origin[:64]!a}, and the passkey belongs to https://{site}")
@@ -32,14 +37,18 @@ def read_client_data(reader: Reader, site: str) -> bytes:
 
 
 def is_over(document: bytes, site: str, signed: bytes) -> bool:
-    """Whether the document asks for a signature over these bytes, with its fields in the order that `ssh-keygen` demands."""
+    """Whether the document asks for a signature over these bytes, with its fields in the order that
+    `ssh-keygen` demands.
+    """
     challenge = urlsafe_b64encode(signed).decode("ascii").rstrip("=")
     beginning = f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{site}"'.encode("ascii")
     return document.startswith(beginning) and document[len(beginning) : len(beginning) + 1] in (b",", b"}")
 
 
 class Answer(NamedTuple):
-    """What `navigator.credentials.get` returned: clientDataJSON, authenticatorData and the signature in DER."""
+    """What `navigator.credentials.get` returned: clientDataJSON, authenticatorData and the
+    signature in DER.
+    """
 
     client_data: bytes
     authenticator_data: bytes

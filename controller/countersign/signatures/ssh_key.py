@@ -1,7 +1,7 @@
 """OpenSSH public keys: which ones a reviewer may register and sign with.
 
-`ssh-keygen` accepts every key that we accept, but not the reverse. Wire forms: RFC 4253 (rsa), RFC 5656 (ecdsa),
-RFC 8709 (ed25519), OpenSSH's PROTOCOL.u2f (the `sk-` types).
+`ssh-keygen` accepts every key that we accept, but not the reverse. Wire forms: RFC 4253 (rsa), RFC
+5656 (ecdsa), RFC 8709 (ed25519), OpenSSH's PROTOCOL.u2f (the `sk-` types).
 """
 
 import hashlib
@@ -24,7 +24,8 @@ from countersign.signatures.ssh_wire import Reader, WireFault, decode_base64
 MAX_LINE: Final = 16 * 1024
 MIN_RSA_BITS: Final = 3072
 MAX_RSA_BITS: Final = 16384
-MAX_RSA_EXPONENT_BITS: Final = 64  # OpenSSL refuses larger exponents above 3072 bits, and they are slow
+# OpenSSL refuses larger exponents above 3072 bits, and they are slow.
+MAX_RSA_EXPONENT_BITS: Final = 64
 
 _NEW_KEY: Final = "make one with `ssh-keygen -t ed25519` (or `-t ed25519-sk` for a hardware key) and register that"
 
@@ -55,10 +56,13 @@ class KeyRefused(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class PublicKey:
-    """A public key that `parse_public_key` accepted. Two are the same key if and only if their blobs are equal.
+    """A public key that `parse_public_key` accepted.
 
-    `blob` is the wire form. `hardware` is true for the `sk-` types that were made for SSH: the key lives on a FIDO authenticator, whose word
-    for it (no attestation) is all that we have. `site`: the host that a passkey belongs to, else "". Passkeys may leave their device.
+    Two are the same key if and only if their blobs are equal.
+
+    `blob` is the wire form. `hardware` is true for the `sk-` types that were made for SSH: the key
+    lives on a FIDO authenticator, whose word for it (no attestation) is all that we have. `site`:
+    the host that a passkey belongs to, else "". Passkeys may leave their device.
     """
 
     type: str
@@ -82,7 +86,10 @@ Verifier: TypeAlias = Ed25519PublicKey | ec.EllipticCurvePublicKey | RSAPublicKe
 
 @dataclass(frozen=True, slots=True)
 class LoadedKey:
-    """A key with what verification needs of it. `application` is the FIDO relying party of an `sk-` key, else None."""
+    """A key with what verification needs of it.
+
+    `application` is the FIDO relying party of an `sk-` key, else None.
+    """
 
     key: PublicKey
     verifier: Verifier
@@ -211,7 +218,10 @@ _HOST: Final = re.compile(rb"(?=.{1,253}$)[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[
 
 
 def _application(reader: Reader) -> bytes:
-    """What the authenticator made the key for: SSH, or the web site of a passkey. Whether that is our page, `decision` knows."""
+    """What the authenticator made the key for: SSH, or the web site of a passkey.
+
+    Whether that is our page, `decision` knows.
+    """
     application = reader.string()
     if not application.startswith(_FOR_SSH) and not _HOST.fullmatch(application):
         sentence = 'This hardware key was made neither for SSH (its FIDO application does not begin with "ssh:") nor for a web site: '
@@ -228,7 +238,8 @@ def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.Ellip
     width = (curve.key_size + 7) // 8
     if len(point) != 1 + 2 * width or point[0] != 4:  # noqa: PLR2004  (SEC 1, section 2.3.3: 4 marks an uncompressed point)
         raise WireFault("its point is not an uncompressed one of its curve")
-    # The bounds that OpenSSH sets (sshkey_ec_validate_public); no key made by chance is outside them.
+    # The bounds that OpenSSH sets (sshkey_ec_validate_public); no key made by chance is outside
+    # them.
     coordinates = (int.from_bytes(point[1 : 1 + width], "big"), int.from_bytes(point[1 + width :], "big"))
     order = curve.group_order
     if any(number.bit_length() <= order.bit_length() // 2 or number >= order - 1 for number in coordinates):
@@ -244,7 +255,8 @@ def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.Ellip
 _P: Final = 2**255 - 19
 _D: Final = -121665 * pow(121666, -1, _P) % _P
 _ORDER_8: Final = 0x05FC536D880238B13933C6D305ACDFD5F098EFF289F4C345B027B2C28F95E826
-# The y coordinates of the eight points whose order divides the cofactor: to such a key, signatures can be made by anybody.
+# The y coordinates of the eight points whose order divides the cofactor: to such a key, signatures
+# can be made by anybody.
 _LOW_ORDER: Final = frozenset({0, 1, _P - 1, _ORDER_8, _P - _ORDER_8})
 
 
@@ -262,7 +274,9 @@ def _ed25519_point(reader: Reader) -> Ed25519PublicKey:
 
 @lru_cache(maxsize=1024)  # the same few keys are asked about in every round and at every decision
 def _is_on_edwards25519(y: int) -> bool:
-    """Whether x² = (y² - 1) / (d·y² + 1) has a root; the quotient is a square exactly if the product is (Euler's criterion)."""
+    """Whether x² = (y² - 1) / (d·y² + 1) has a root; the quotient is a square exactly if the
+    product is (Euler's criterion).
+    """
     square = y * y % _P
     product = (square - 1) * (_D * square + 1)
     return pow(product, (_P - 1) // 2, _P) in {0, 1}

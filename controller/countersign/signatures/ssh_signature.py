@@ -1,16 +1,22 @@
 """SSHSIG: the signatures that `ssh-keygen -Y sign` makes, verified strictly.
 
-The format is OpenSSH's PROTOCOL.sshsig; the signatures inside are those of RFC 8709 (ed25519), RFC 5656 (ecdsa), RFC 8332 (rsa) and
-PROTOCOL.u2f (the `sk-` types). Everything accepted here is accepted by `ssh-keygen -Y verify` too, once white space around its lines is
-gone. The reverse does not hold: here
+The format is OpenSSH's PROTOCOL.sshsig; the signatures inside are those of RFC 8709 (ed25519), RFC
+5656 (ecdsa), RFC 8332 (rsa) and PROTOCOL.u2f (the `sk-` types). Everything accepted here is
+accepted by `ssh-keygen -Y verify` too, once white space around its lines is gone. The reverse does
+not hold: here
 
-- every byte is accounted for: one spelling of base64, no reserved data (which `ssh-keygen` ignores), nothing after the end;
-- RSA has 3072 bits or more, and a signature as long as its modulus (RFC 8332 would let us take a shorter one);
-- a FIDO signature needs the user-presence flag, which `ssh-keygen` does not ask for, and no flag but that and user verification;
-- a passkey signs only on its own site (passkey.py), and only after it has checked who uses it. It may be a copy on another device.
+- every byte is accounted for: one spelling of base64, no reserved data (which `ssh-keygen`
+  ignores), nothing after the end;
+- RSA has 3072 bits or more, and a signature as long as its modulus (RFC 8332 would let us take a
+  shorter one);
+- a FIDO signature needs the user-presence flag, which `ssh-keygen` does not ask for, and no flag
+  but that and user verification;
+- a passkey signs only on its own site (passkey.py), and only after it has checked who uses it. It
+  may be a copy on another device.
 
-The bytes of a signature do not identify it. From an ECDSA signature (r, s), everybody can compute (r, n - s), which is valid too (`ssh-keygen` makes
-and accepts both). It proves the same text with the same key, so this is harmless if no code compares the bytes of signatures.
+The bytes of a signature do not identify it. From an ECDSA signature (r, s), everybody can compute
+(r, n - s), which is valid too (`ssh-keygen` makes and accepts both). It proves the same text with
+the same key, so this is harmless if no code compares the bytes of signatures.
 """
 
 import hashlib
@@ -58,8 +64,8 @@ _CURVE_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {  # RFC 5656, sectio
 }
 _ED25519_SIZE: Final = 64
 
-# Flags of a FIDO authenticator's answer (WebAuthn, section 6.1). Backup flags would mean that the key can leave its device, the others
-# that more was signed than an SSH signature carries.
+# Flags of a FIDO authenticator's answer (WebAuthn, section 6.1). Backup flags would mean that the
+# key can leave its device, the others that more was signed than an SSH signature carries.
 _USER_PRESENT: Final = 0x01
 _USER_VERIFIED: Final = 0x04
 _BACKUP: Final = 0x08 | 0x10
@@ -95,8 +101,9 @@ class SignatureRefused(CountersignError):
 class Signature:
     """A well-formed SSHSIG from `parse_signature`. It proves nothing before `verify`.
 
-    `algorithm` is the inner signature's (e.g. "rsa-sha2-512"), `value` what the algorithm yields (DER for ECDSA), `flags` and
-    `counter` are a FIDO authenticator's, else 0. `client_data` is what the browser signed with a passkey, else empty.
+    `algorithm` is the inner signature's (e.g. "rsa-sha2-512"), `value` what the algorithm yields
+    (DER for ECDSA), `flags` and `counter` are a FIDO authenticator's, else 0. `client_data` is what
+    the browser signed with a passkey, else empty.
     """
 
     loaded: LoadedKey
@@ -110,7 +117,11 @@ class Signature:
 
     @property
     def key(self) -> PublicKey:
-        """The key inside the signature. The caller must compare `key.blob` with the registered keys, best before `verify`, which is slower."""
+        """The key inside the signature.
+
+        The caller must compare `key.blob` with the registered keys, best before `verify`, which is
+        slower.
+        """
         return self.loaded.key
 
 
@@ -129,9 +140,12 @@ def parse_signature(armored: str) -> Signature:
 
 
 def verify(signature: Signature, message: bytes, namespace: str) -> None:
-    """Prove that `signature.key` signed these bytes for this namespace. The caller must check that this is the expected key.
+    """Prove that `signature.key` signed these bytes for this namespace.
 
-    1. The signature was made for the namespace. 2. It is the key's, over the message. 3. A hardware key or passkey says that it was touched.
+    The caller must check that this is the expected key.
+
+    1. The signature was made for the namespace. 2. It is the key's, over the message. 3. A hardware
+       key or passkey says that it was touched.
 
     Raises SignatureRefused: WRONG_NAMESPACE, BAD_SIGNATURE, NO_USER_PRESENCE, UNSUPPORTED.
     """
@@ -155,7 +169,10 @@ def verify(signature: Signature, message: bytes, namespace: str) -> None:
 
 
 def armored_passkey(key: PublicKey, namespace: str, answer: passkey.Answer) -> str:
-    """The SSHSIG that a browser's answer to `wrap` makes. Raises WireFault if it is no such answer. It proves nothing before `verify`."""
+    """The SSHSIG that a browser's answer to `wrap` makes.
+
+    Raises WireFault if it is no such answer. It proves nothing before `verify`.
+    """
     fields = (key.blob, namespace.encode("ascii"), b"", b"sha512", passkey.inner(answer, key.site))
     blob = _MAGIC + _VERSION.to_bytes(4, "big") + b"".join(map(string, fields))
     return "\n".join([_BEGIN, *wrap_text(b64encode(blob).decode("ascii"), 70), _END, ""])
@@ -195,7 +212,9 @@ def _parse_blob(blob: bytes) -> Signature:
 
 
 def _parse_inner(inner: bytes, loaded: LoadedKey, namespace: str, hash_algorithm: str) -> Signature:
-    """The signature proper: its algorithm, its value, and of a FIDO authenticator the flags and the counter."""
+    """The signature proper: its algorithm, its value, and of a FIDO authenticator the flags and the
+    counter.
+    """
     reader = Reader(inner)
     algorithm = reader.text()
     _check_algorithm(algorithm, loaded.key)
@@ -256,7 +275,9 @@ def _unsupported(sentence: str) -> NoReturn:
 
 
 def wrap(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> bytes:
-    """What a key signs for a message (PROTOCOL.sshsig, section 3), and so the challenge for a passkey."""
+    """What a key signs for a message (PROTOCOL.sshsig, section 3), and so the challenge for a
+    passkey.
+    """
     digest = hashlib.new(hash_algorithm, message).digest()
     return _MAGIC + b"".join(map(string, (namespace.encode("ascii"), b"", hash_algorithm.encode("ascii"), digest)))
 

@@ -1,6 +1,8 @@
-"""Reads the SSH wire encoding (RFC 4251, section 5) strictly: each value has exactly one accepted encoding.
+"""Reads the SSH wire encoding (RFC 4251, section 5) strictly: each value has exactly one accepted
+encoding.
 
-OpenSSH accepts more, such as a final NUL in a name or loose base64. To us, two encodings of one key would be two keys.
+OpenSSH accepts more, such as a final NUL in a name or loose base64. To us, two encodings of one key
+would be two keys.
 """
 
 from base64 import b64decode, b64encode
@@ -11,11 +13,17 @@ _SIGN_BIT: Final = 0x80
 
 
 class WireFault(ValueError):
-    """Bytes that are not the encoding. `ssh_key` and `ssh_signature` turn it into their own errors."""
+    """Bytes that are not the encoding.
+
+    `ssh_key` and `ssh_signature` turn it into their own errors.
+    """
 
 
 class Reader:
-    """A cursor over one encoded structure. Every method raises WireFault when the bytes are not what is asked for."""
+    """A cursor over one encoded structure.
+
+    Every method raises WireFault when the bytes are not what is asked for.
+    """
 
     __slots__ = ("_data", "_position")
 
@@ -72,7 +80,10 @@ def mpint(number: int) -> bytes:
 
 
 def decode_base64(text: str) -> bytes:
-    """Base64 with padding (RFC 4648, section 4), no white space, unused bits zero. Raises WireFault."""
+    """Base64 with padding (RFC 4648, section 4), no white space, unused bits zero.
+
+    Raises WireFault.
+    """
     try:
         data = b64decode(text.encode("ascii"), validate=True)
     except ValueError:

@@ -52,7 +52,10 @@ class Act:
         return sha256([self.cluster_uid, self.operation, *bound, self.requester_key])
 
     def names(self, round_: int) -> Iterator[str]:
-        """The names that this round's change request may have. If another act has taken one, the next is tried."""
+        """The names that this round's change request may have.
+
+        If another act has taken one, the next is tried.
+        """
         target = self.target
         words = "-".join(filter(None, (self.operation, _SIGNED.get(target.resource, target.resource), target.namespace, target.name)))
         readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_WORDS].strip("-")
@@ -72,7 +75,8 @@ def names_of(request: ChangeRequest) -> Iterator[str]:
 
 
 def change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
-    """What differs, for people: one `path: old -> new` a line, cut to 20 lines of 240 characters and the number left out.
+    """What differs, for people: one `path: old -> new` a line, cut to 20 lines of 240 characters
+    and the number left out.
 
     Changes of protection come first, so that a long list of labels or names cannot hide a new key.
     """
@@ -107,9 +111,11 @@ def _fitting(lines: Sequence[str]) -> tuple[str, ...]:
 
 
 def render(request: ChangeRequest) -> str:
-    """The statement: every leaf of the spec but itself, in schema order, one `path: JSON` a line, absent as `null`, printable ASCII.
+    """The statement: every leaf of the spec but itself, in schema order, one `path: JSON` a line,
+    absent as `null`, printable ASCII.
 
-    No two specs have the same text: paths are fixed, each value is JSON, and a list is one line for each of its items.
+    No two specs have the same text: paths are fixed, each value is JSON, and a list is one line for
+    each of its items.
     """
     lines = [SIGNED_AS]
     for path, value in _fields(request):
@@ -158,7 +164,10 @@ def _printable(value: object) -> str:
 
 
 _COPIES: Final = ("kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/original", "objectset.rio.cattle.io/applied")
-"""Annotations in which kubectl, Argo CD, kapp and Fleet repeat the whole object. The digest binds them, but they fit in no line."""
+"""Annotations in which kubectl, Argo CD, kapp and Fleet repeat the whole object.
+
+The digest binds them, but they fit in no line.
+"""
 
 
 def _shown(obj: JsonObject) -> dict[str, Any]:
@@ -218,7 +227,11 @@ def _told(value: Any) -> str:
 
 
 def _lines(path: str, before: Any, after: Any) -> Sequence[str]:
-    """The lines for one field. A long list only shows its differences. In the spec, each difference has its own line, so that people can read every exception."""
+    """The lines for one field.
+
+    A long list only shows its differences. In the spec, each difference has its own line, so that
+    people can read every exception.
+    """
     old, new = _told(before), _told(after)
     if isinstance(before, list | tuple) and isinstance(after, list | tuple) and len(path) + len(old) + len(new) > MAX_LINE - 10:
         added, removed = [item for item in after if item not in before], [item for item in before if item not in after]

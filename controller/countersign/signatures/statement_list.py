@@ -14,7 +14,9 @@ _FIRST_LINE: Final = f"{SIGNED_AS}/list"
 
 
 def line_of(name: str, statement: bytes) -> str:
-    """What `sha256sum NAME` prints if the file NAME holds the statement of that change request: so the people who sign can check it."""
+    """What `sha256sum NAME` prints if the file NAME holds the statement of that change request: so
+    the people who sign can check it.
+    """
     return f"{hashlib.sha256(statement).hexdigest()}  {name}"
 
 

@@ -1,8 +1,9 @@
 """Keeps agents from Countersign's own settings, rights and namespace.
 
-These rules are not in the webhook's table, since they must hold while somebody has taken the webhook configuration away.
-Other kinds can interfere with Countersign: a mutating webhook can rewrite our objects, a validating one can refuse approvals. A
-FlowSchema can delay or drop requests before authorization: the operator's repairs, or a reviewer's Approval.
+These rules are not in the webhook's table, since they must hold while somebody has taken the
+webhook configuration away. Other kinds can interfere with Countersign: a mutating webhook can
+rewrite our objects, a validating one can refuse approvals. A FlowSchema can delay or drop requests
+before authorization: the operator's repairs, or a reviewer's Approval.
 """
 
 from collections.abc import Sequence
@@ -36,7 +37,9 @@ _RBAC: Final = "rbac.authorization.k8s.io"
 _FLOWS: Final = ("flowschemas", "flowschemas/status", "prioritylevelconfigurations", "prioritylevelconfigurations/status")
 _CONFIGURATIONS: Final = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 _LOGINS: Final = ("authentication.k8s.io", "authorization.k8s.io")
-"""A webhook for these reads everybody's tokens, and can have a question about somebody's rights asked about somebody else."""
+"""A webhook for these reads everybody's tokens, and can have a question about somebody's rights
+asked about somebody else.
+"""
 _ASK: Final = "ask the person you work for to do it."
 
 

@@ -1,10 +1,13 @@
 """The API server accepts the webhook configuration only in the frame that the operator gave it.
 
-Somebody's mutating policy could add a condition or a selector to the operator's own write. Validation sees the result
-(https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/#admission-control-phases), so a policy compares the frame.
+Somebody's mutating policy could add a condition or a selector to the operator's own write.
+Validation sees the result
+(https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/#admission-control-phases),
+so a policy compares the frame.
 
-The text of conditions and the names in selectors are not in the frame. So a new agent does not wait for that policy.
-If these come out changed, the operator sees it in the answer, and puts stand-ins in force (tampering/keeper.py).
+The text of conditions and the names in selectors are not in the frame. So a new agent does not wait
+for that policy. If these come out changed, the operator sees it in the answer, and puts stand-ins
+in force (tampering/keeper.py).
 """
 
 from collections.abc import Sequence
@@ -37,7 +40,10 @@ _WORDS: Final = " + ".join(
         f'hook.rules.map(rule, {literals(_LISTS)}.map(key, string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)',
     ]
 )
-"""CEL for `_words`. The API server compiles one long text much faster than the many short ones of a whole entry."""
+"""CEL for `_words`.
+
+The API server compiles one long text much faster than the many short ones of a whole entry.
+"""
 
 
 def as_written(configuration: Guard) -> list[str]:

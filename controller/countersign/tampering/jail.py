@@ -1,14 +1,17 @@
 """The policy jail: API Priority and Fairness blocks agents' writes to admission policies.
 
-Of all policies and webhooks, only those in files on the API server's host are asked about a write to a policy (docs/static-manifest.md), and
-few clusters can have such files. Priority and Fairness is on every cluster, and stands before authorization, so that it holds a
-cluster-admin too. A priority level without any seats ("jail", KEP-1040) never lets its one queued request go, and answers 429 to all
-others; a FlowSchema puts the agents' writes to admissionregistration.k8s.io into it. Its queue is what makes it one: a level that rejects
-at once would let a single request through while nothing of it runs (apiserver: queueset.go, canAccommodateSeatsLocked). FlowSchemas, in
-turn, are seen by admission, and the policy `countersign-guards` keeps this one: the two guard each other.
+Of all policies and webhooks, only those in files on the API server's host are asked about a write
+to a policy (docs/static-manifest.md), and few clusters can have such files. Priority and Fairness
+is on every cluster, and stands before authorization, so that it holds a cluster-admin too. A
+priority level without any seats ("jail", KEP-1040) never lets its one queued request go, and
+answers 429 to all others; a FlowSchema puts the agents' writes to admissionregistration.k8s.io into
+it. Its queue is what makes it one: a level that rejects at once would let a single request through
+while nothing of it runs (apiserver: queueset.go, canAccommodateSeatsLocked). FlowSchemas, in turn,
+are seen by admission, and the policy `countersign-guards` keeps this one: the two guard each other.
 
-Not held: who is in system:masters (a mandatory FlowSchema exempts it), who impersonates another (the request is then the other's), and
-agents known by a glob or by extra, since FlowSchemas know exact names and groups only.
+Not held: who is in system:masters (a mandatory FlowSchema exempts it), who impersonates another
+(the request is then the other's), and agents known by a glob or by extra, since FlowSchemas know
+exact names and groups only.
 """
 
 from collections.abc import Iterable
@@ -20,7 +23,9 @@ from countersign.policies.objects import Guard, Site, flow_control
 from countersign.resources.types import AgentIdentity, Subject, SubjectKind
 
 NAME: Final = "countersign-jail"
-PRECEDENCE: Final = 2  # 1 is the mandatory `exempt`, for system:masters; the server's own suggested ones begin at 2 and match other things
+# 1 is the mandatory `exempt`, for system:masters; the server's own suggested ones begin at 2 and
+# match other things.
+PRECEDENCE: Final = 2
 _WRITES: Final = ("create", "delete", "deletecollection", "patch", "update")
 _GROUP: Final = "admissionregistration.k8s.io"
 
@@ -55,7 +60,9 @@ def is_jailed(identity: AgentIdentity) -> bool:
 
 
 def _subject(subject: Subject) -> Json | None:
-    """As a FlowSchema names it, and never more people than the identity does; None where it cannot."""
+    """As a FlowSchema names it, and never more people than the identity does; None where it
+    cannot.
+    """
     if subject.groups or subject.extra:
         return None
     match subject.kind:

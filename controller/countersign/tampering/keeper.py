@@ -1,10 +1,12 @@
 """Writes our guards, and restores them at once when somebody changes them.
 
-The API server's answer to our write is the guard's normal form, with defaults. An event that shows anything else is an attack
-or an accident. We first restore the guard, then report. If the owner is gone, Countersign is being uninstalled, and we restore nothing.
+The API server's answer to our write is the guard's normal form, with defaults. An event that shows
+anything else is an attack or an accident. We first restore the guard, then report. If the owner is
+gone, Countersign is being uninstalled, and we restore nothing.
 
-The guards in force accept the webhook configuration only in its frame (tampering/frame.py). So we retry a new frame
-until the API server has loaded the new guards. The policies with the frame are written last: once they accept it, the others are loaded too.
+The guards in force accept the webhook configuration only in its frame (tampering/frame.py). So we
+retry a new frame until the API server has loaded the new guards. The policies with the frame are
+written last: once they accept it, the others are loaded too.
 """
 
 import asyncio
@@ -30,7 +32,9 @@ _AT_ONCE: Final = 4  # more would take the API server's processors from everybod
 _PAUSE: Final = 0.1  # seconds
 _FORBIDDEN: Final = 403
 _TRIES: Final = 50
-_LOADED: Final = 12  # pauses: the API server loads policies about once a second (k8s.io/apiserver policy/generic/policy_source.go)
+# pauses: the API server loads policies about once a second (k8s.io/apiserver
+# policy/generic/policy_source.go).
+_LOADED: Final = 12
 
 _log = logging.getLogger(__name__)
 
@@ -57,7 +61,9 @@ class _Kept:
         return cls(guard, form(answer), _version(answer), last.form if last else {}, judged)
 
     def overwrote(self, document: JsonObject) -> bool:
-        """Whether our last write took the place of what somebody else had written a moment before."""
+        """Whether our last write took the place of what somebody else had written a moment
+        before.
+        """
         return self.judged < _version(document) < self.version and form(document) not in (self.form, self.before)
 
     def agrees(self, event: str, document: JsonObject) -> bool:
@@ -87,9 +93,11 @@ class GuardKeeper:
             watches.follow(root_of(kind), partial(self._hear, root_of(kind)))
 
     async def put_in_force(self, wanted: Sequence[Guard]) -> None:
-        """Write the guards, of which the webhook configuration is the last, and remove those that are no longer wanted.
+        """Write the guards, of which the webhook configuration is the last, and remove those that
+        are no longer wanted.
 
-        Raises the first ApiError, once all has been tried; UnableError while the guards are not watched.
+        Raises the first ApiError, once all has been tried; UnableError while the guards are not
+        watched.
         """
         *policies, configuration = wanted
         room, before = asyncio.Semaphore(_AT_ONCE), self._kept.get(configuration.path)
@@ -105,7 +113,8 @@ class GuardKeeper:
             instead = list(stand_ins(configuration))
             wanted = [*wanted, *instead]
             answers += await asyncio.gather(*(self._bring(guard, room) for guard in instead))
-        await asyncio.sleep(loaded - asyncio.get_running_loop().time())  # the old guards go only once the new ones hold
+        # The old guards go only once the new ones hold.
+        await asyncio.sleep(loaded - asyncio.get_running_loop().time())
         failed = next(filter(None, answers), None)
         for path in (self._standing | self._kept.keys()) - {guard.path for guard in wanted}:
             async with self._locks[path]:
@@ -129,7 +138,10 @@ class GuardKeeper:
         return None
 
     def _hear(self, root: str, event: str, document: JsonObject) -> None:
-        """Take an event on one object of ours or anybody's. Ours is put back in a task of its own: the next event does not wait for it."""
+        """Take an event on one object of ours or anybody's.
+
+        Ours is put back in a task of its own: the next event does not wait for it.
+        """
         path = f"{root}/{text(document, 'metadata', 'name')}"
         if event != "DELETED" and _is_owned(document):
             self._standing.add(path)
@@ -156,7 +168,8 @@ class GuardKeeper:
             known = self._kept.get(path)
             if known is None:
                 return
-            if known.agrees(event, document):  # our own write, whose answer came after its event; or what it has undone already
+            # Our own write, whose answer came after its event; or what it has undone already.
+            if known.agrees(event, document):
                 if known.overwrote(document):
                     self._told(self._repair(known, What.CHANGED, document, began))
                     self._kept[path] = replace(known, judged=_version(document))
@@ -166,7 +179,8 @@ class GuardKeeper:
             if not owner:
                 await self._remove(path)
                 return
-            if _version(answer) != known.version:  # else the event was old, and the guard stood as it should
+            # Else the event was old, and the guard stood as it should.
+            if _version(answer) != known.version:
                 self._told(self._repair(known, What.DELETED if event == "DELETED" else What.CHANGED, document, began))
             self._took(known.guard, answer, known, _version(document))
 
@@ -187,7 +201,10 @@ class GuardKeeper:
         self._kept.clear()
 
     def _took(self, guard: Guard, answer: JsonObject, last: _Kept | None, judged: int) -> None:
-        """Note a write of ours. Raises ApiError where it came out otherwise: the next round tries again."""
+        """Note a write of ours.
+
+        Raises ApiError where it came out otherwise: the next round tries again.
+        """
         if missing := lacking(guard.body, answer):
             self._kept.pop(guard.path, None)
             raise ApiError(0, f"A mutating policy or webhook changes {guard.kind} {guard.name}: remove that. {'; '.join(missing[:3])}")
@@ -206,7 +223,10 @@ class GuardKeeper:
                 return
 
     async def _put_once(self, guard: Guard) -> None:
-        """Whatever stands there. At the first time, what somebody did while nobody looked is told."""
+        """Whatever stands there.
+
+        At the first time, what somebody did while nobody looked is told.
+        """
         live, last = await self._read(guard.path), self._kept.get(guard.path)
         answer = await self._write(guard, exists=live is not None)
         judged = last.version if last else _version(live or answer)
@@ -216,7 +236,9 @@ class GuardKeeper:
         self._took(guard, answer, last, judged)
 
     async def _write(self, guard: Guard, *, exists: bool) -> JsonObject:
-        """Whatever stands there: by a patch without a version, since controllers write status at the same moment."""
+        """Whatever stands there: by a patch without a version, since controllers write status at
+        the same moment.
+        """
         for _ in range(_ATTEMPTS):
             try:
                 if exists:
@@ -233,12 +255,17 @@ class GuardKeeper:
             return None
 
     async def _still_asks(self, configuration: Guard) -> bool:
-        """Whether the API server asks the webhook about as much as it should, though we could not write this configuration."""
+        """Whether the API server asks the webhook about as much as it should, though we could not
+        write this configuration.
+        """
         live = await self._read(configuration.path)
         return live is not None and not lacking(configuration.body["webhooks"], live.get("webhooks") or [])
 
     async def _drop(self, path: str) -> None:
-        """The chart may give no right to delete a guard of another release. That does not stop the other guards."""
+        """The chart may give no right to delete a guard of another release.
+
+        That does not stop the other guards.
+        """
         try:
             await self._remove(path)
         except ApiError as error:
@@ -254,7 +281,10 @@ class GuardKeeper:
             return
 
     async def owner(self) -> str:
-        """The UID of the chart's ClusterRole. Without it ("") nothing is kept: Countersign is being uninstalled."""
+        """The UID of the chart's ClusterRole.
+
+        Without it ("") nothing is kept: Countersign is being uninstalled.
+        """
         role = await self._read(_OWNER_PATH)
         if role is None or text(role, "metadata", "deletionTimestamp"):
             if self._kept:
@@ -281,7 +311,9 @@ def form(document: JsonObject) -> JsonObject:
 
 
 def _version(document: JsonObject) -> int:
-    """Versions of one kind of object are numbers that grow (KEP-5504); 0 for what is none, which says nothing."""
+    """Versions of one kind of object are numbers that grow (KEP-5504); 0 for what is none, which
+    says nothing.
+    """
     written = text(document, "metadata", "resourceVersion")
     return int(written) if written.isdecimal() else 0
 

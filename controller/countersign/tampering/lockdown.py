@@ -1,6 +1,7 @@
 """After a guard was restored: reports it everywhere, and locks agents down if the team chose that.
 
-Reports go to the log, the operator's own chained records (stdout), a metric, and an Event on the guard.
+Reports go to the log, the operator's own chained records (stdout), a metric, and an Event on the
+guard.
 """
 
 import asyncio
@@ -74,10 +75,12 @@ class Tampering:
         message = f"{repair.sentence} Incident {incident}."
         await self._notices.tell(Notice(repair.kind, about, "GuardRepaired", message, warning=True))
 
-    # ── the environment `default` ──────────────────────────────────────────────────────────────────────────────────────────────────
+    # ── the environment `default` ─────────────────────────────────────────────────────────────────
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """A lockdown lasts until somebody lifts it, even if the object with its status was deleted."""
+        """A lockdown lasts until somebody lifts it, even if the object with its status was
+        deleted.
+        """
         default = snapshot.default
         standing = unlifted(default) if default is not None else None
         self._locking = standing or self._locking
@@ -112,7 +115,10 @@ class Tampering:
 
 
 def _is_lifted_by_creation(default: ProtectedEnvironment, lockdown: Lockdown) -> bool:
-    """Whether somebody deleted `default` and created it again with the incident's number. Nobody had to sign for that, so it lifts nothing."""
+    """Whether somebody deleted `default` and created it again with the incident's number.
+
+    Nobody had to sign for that, so it lifts nothing.
+    """
     created = default.meta.created
     is_anew = default.lockdown is None and created is not None and created >= lockdown.since
     return is_anew and default.lockdown_lifted == lockdown.incident

@@ -20,7 +20,10 @@ class What(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """One guard that was put back. `lines`: `path: wanted -> found`. `by`: the field manager that wrote last, which a client may make up.
+    """One guard that was put back.
+
+    `lines`: `path: wanted -> found`. `by`: the field manager that wrote last, which a client may
+    make up.
 
     `seconds`: from the event to its being back.
     """
@@ -56,7 +59,9 @@ def differences(wanted: Any, found: Any) -> tuple[str, ...]:
 
 
 def lacking(wanted: Any, found: Any) -> tuple[str, ...]:
-    """The same for what of `wanted` is not found; what the API server adds of its own does not count."""
+    """The same for what of `wanted` is not found; what the API server adds of its own does not
+    count.
+    """
     lines = [f"{path}: {_side(one)} -> {_side(other)}" for path, one, other in _differing(wanted, found, "", only_wanted=True)]
     return tuple(lines[:MOST_LINES])
 

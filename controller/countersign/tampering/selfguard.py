@@ -1,12 +1,16 @@
-"""Our guards protect each other. The API server never asks webhooks about webhook configurations, but it asks policies (Kubernetes: rules.go, plugin.go).
+"""Our guards protect each other.
 
-By the objects' own names in CEL, not by `resourceNames`: a deletecollection arrives without a name. (Namespaces have none, and agents delete
-namespaces often, so there it is by name.) The garbage collector passes,
-so that everything goes with the ClusterRole that owns it, with nothing of ours running; nobody gives that ClusterRole an owner.
+The API server never asks webhooks about webhook configurations, but it asks policies (Kubernetes:
+rules.go, plugin.go).
 
-It stands there twice, under two names: the API server takes policies up about once a second, and who weakens one of them has to have both
-weak at the same tick (docs/performance.md, the tamper race). A policy in a file on the API server's host ends that race
-(docs/static-manifest.md).
+By the objects' own names in CEL, not by `resourceNames`: a deletecollection arrives without a name.
+(Namespaces have none, and agents delete namespaces often, so there it is by name.) The garbage
+collector passes, so that everything goes with the ClusterRole that owns it, with nothing of ours
+running; nobody gives that ClusterRole an owner.
+
+It stands there twice, under two names: the API server takes policies up about once a second, and
+who weakens one of them has to have both weak at the same tick (docs/performance.md, the tamper
+race). A policy in a file on the API server's host ends that race (docs/static-manifest.md).
 """
 
 from typing import Final
@@ -133,7 +137,10 @@ def _is_installed(site: Site) -> str:
 
 
 def _same_definition() -> str:
-    """An apply that changes nothing. `kubectl apply`, Argo CD and Flux repeat it, and write their own annotations and labels."""
+    """An apply that changes nothing.
+
+    `kubectl apply`, Argo CD and Flux repeat it, and write their own annotations and labels.
+    """
     return every(
         operation("UPDATE"),
         has_subresource(),

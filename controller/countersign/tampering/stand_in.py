@@ -1,6 +1,8 @@
-"""Policies that take the webhook configuration's place while something refuses its return, such as an agent's own policy.
+"""Policies that take the webhook configuration's place while something refuses its return, such as
+an agent's own policy.
 
-They refuse whatever the webhook would be asked about, as if it did not answer. Nobody can refuse them: the API server asks nobody about policies
+They refuse whatever the webhook would be asked about, as if it did not answer. Nobody can refuse
+them: the API server asks nobody about policies
 (https://kubernetes.io/docs/reference/access-authn-authz/validating-admission-policy/).
 """
 

@@ -13,7 +13,10 @@ from countersign.decision.snapshot import Snapshot
 def with_context(
     request: Request, snapshot: Snapshot, verdict: Verdict, warnings: tuple[str, ...] = (), *, answer: Answer | None = None
 ) -> Answer:
-    """The answer to a verdict, with the requester and the reasons. `answer`: the text of a refusal."""
+    """The answer to a verdict, with the requester and the reasons.
+
+    `answer`: the text of a refusal.
+    """
     who = snapshot.directory.identify(request.user)
     reason = answer.reason if answer else verdict.reason
     answer = answer or Answer(allowed=isinstance(verdict, Permit), reason=reason)
@@ -31,7 +34,9 @@ def saying(answer: Answer, chain: Mapping[str, object], audit: Mapping[str, str]
 
 
 def _recognised(who: Actor, answer: Answer, *, dry_run: bool) -> tuple[str, ...]:
-    """Tells requesters that they count as an agent. An allowed request gets no warning, since `--warnings-as-errors` would make it fail.
+    """Tells requesters that they count as an agent.
+
+    An allowed request gets no warning, since `--warnings-as-errors` would make it fail.
 
     The exception is a dry run that Audit mode allows: `doctor` needs the warning.
     """

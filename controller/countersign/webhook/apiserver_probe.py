@@ -1,7 +1,10 @@
-"""Checks every two seconds that the API server answers this replica. Without answers, the replica becomes unready.
+"""Checks every two seconds that the API server answers this replica.
 
-Watches notice a dead connection too, but late: in a calm cluster they are silent for minutes, and only a timeout ends them. The replica
-becomes unready after 15 seconds. This is longer than a restart of the API server, which would otherwise make all replicas unready.
+Without answers, the replica becomes unready.
+
+Watches notice a dead connection too, but late: in a calm cluster they are silent for minutes, and
+only a timeout ends them. The replica becomes unready after 15 seconds. This is longer than a
+restart of the API server, which would otherwise make all replicas unready.
 """
 
 import asyncio

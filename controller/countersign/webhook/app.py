@@ -30,14 +30,20 @@ DECISION: Final = 8.0
 """The most seconds for one decision."""
 
 SECONDS: Final = 9.0
-"""The most seconds for a whole request. The API server gives up after 10, and must still receive our reason."""
+"""The most seconds for a whole request.
+
+The API server gives up after 10, and must still receive our reason.
+"""
 
 _log: Final = logging.getLogger(__name__)
 
 
 class ReviewService(Protocol):
     async def review(self, request: Request, *, deadline: float) -> Answer:
-        """Decide, record and answer before `deadline` (on the clock of `time.monotonic`). An exception becomes a refusal without a record."""
+        """Decide, record and answer before `deadline` (on the clock of `time.monotonic`).
+
+        An exception becomes a refusal without a record.
+        """
 
     def ready(self) -> str:
         """Empty when the service can decide, otherwise the reason why not."""
@@ -63,7 +69,9 @@ def application(
     seconds: float = SECONDS,
     history: Recorder | None = None,
 ) -> FastAPI:
-    """The webhook's application, for an `http.server.Server`. `ready`: further checks for /readyz, each like `ReviewService.ready`.
+    """The webhook's application, for an `http.server.Server`.
+
+    `ready`: further checks for /readyz, each like `ReviewService.ready`.
 
     `others`: further endpoints for POST requests, by path. `callers` and `seconds`: see `Posts`.
     """
@@ -125,7 +133,10 @@ def reviewing(service: ReviewService, metrics: EndpointMetrics) -> posts.Answer:
 
 
 async def heartbeat(body: bytes) -> posts.Reply:
-    """Answer the operator's test requests (operator/outage.py). These answers are not decisions: nothing is recorded, and only dry runs are allowed."""
+    """Answer the operator's test requests (operator/outage.py).
+
+    These answers are not decisions: nothing is recorded, and only dry runs are allowed.
+    """
     request = decode(body)
     heard = Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=(HEARD,))
     return posts.Reply(HTTPStatus.OK, encode(request.uid, heard if request.dry_run else refusal.unable("only dry runs are answered here.")))

@@ -23,7 +23,11 @@ class ApiRequests:
         self._position = position
 
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
-        """False if the name is taken. Raises UnableError, and WireError if the schema can never accept it (such as a name that is too long)."""
+        """False if the name is taken.
+
+        Raises UnableError, and WireError if the schema can never accept it (such as a name that is
+        too long).
+        """
         body = render_change_request(request)
         body["metadata"].setdefault("annotations", {})[ANNOTATION_LOG] = self._position()
         try:
@@ -31,13 +35,16 @@ class ApiRequests:
         except ConflictError:
             return False
         except ApiError as error:
-            if error.status == _INVALID and _BY_SCHEMA in str(error):  # other people's policies may answer 422 too
+            # Other people's policies may answer 422 too.
+            if error.status == _INVALID and _BY_SCHEMA in str(error):
                 raise WireError(f"People cannot sign for this change, so Countersign refuses it: {error}") from error
             raise UnableError(f"no change request could be written ({error}).") from error
         return True
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
-        """None if there is no such request, or if it is unreadable: Countersign cannot have written that. Raises UnableError."""
+        """None if there is no such request, or if it is unreadable: Countersign cannot have written
+        that. Raises UnableError.
+        """
         try:
             return parse_change_request(await self._api.get(f"{_PATH}/{name}", timeout=timeout))
         except (NotFoundError, WireError):

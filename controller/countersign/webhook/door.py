@@ -1,4 +1,6 @@
-"""Finds the rule that has something against an agent's request (rules/table.py), and reads what the rule must know."""
+"""Finds the rule that has something against an agent's request (rules/table.py), and reads what the
+rule must know.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -80,18 +82,23 @@ class Door:
                 case Access() if not isinstance(snapshot.directory.identify(request.user), Agent):
                     return _against(request, snapshot, row, _UNREGISTERED)
                 case Access() as access:
-                    signable = Signable(row.name, access, snapshot)  # the last counts: a cloud's role is graver
+                    # The last counts: a cloud's role is graver.
+                    signable = Signable(row.name, access, snapshot)
                 case None:
                     continue
         return signable or with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
 
     async def _of_others(self, request: Request, row: Row | None, snapshot: Snapshot, timeout: float) -> Answer | Signable:
-        """People are held by the environments that list a cloud account. Machines go on with what has passed."""
+        """People are held by the environments that list a cloud account.
+
+        Machines go on with what has passed.
+        """
         who = snapshot.directory.identify(request.user)
         if row is None or row.judge is None or not isinstance(who, Human):
             return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
         case = await self._case(row, request, who, snapshot, timeout)
-        account = "" if row.reads and case.read is None else case.account  # a missing pod may come at any moment, under any account
+        # A missing pod may come at any moment, under any account.
+        account = "" if row.reads and case.read is None else case.account
         held = hold(listing(request.namespace, snapshot, account), who, request.user)
         finding = row.judge(case) if held.environments else None
         if finding is None:

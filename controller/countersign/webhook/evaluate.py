@@ -1,4 +1,6 @@
-"""From a request and a snapshot to a verdict, without I/O. It runs once from memory, and again after a live look."""
+"""From a request and a snapshot to a verdict, without I/O. It runs once from memory, and again
+after a live look.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -27,14 +29,20 @@ from countersign.signatures.statement import Act, act_of
 
 
 class Parsers(Protocol):
-    """Our own kinds from the JSON of a review. Raises CountersignError that names the field and the remedy."""
+    """Our own kinds from the JSON of a review.
+
+    Raises CountersignError that names the field and the remedy.
+    """
 
     def setting(self, resource: str, document: JsonObject) -> AgentIdentity | Reviewer | ProtectedEnvironment: ...
 
     def approval(self, document: JsonObject) -> Approval: ...
 
     def without_room(self, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
-        """The identities for which the guards have no room. The API server limits the length of an expression."""
+        """The identities for which the guards have no room.
+
+        The API server limits the length of an expression.
+        """
 
 
 _NO_DEFAULT: Final = (
@@ -72,7 +80,10 @@ class Terms:
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """`findings`: the result of validating a setting. An error in them refuses the request, even if the verdict allows it."""
+    """`findings`: the result of validating a setting.
+
+    An error in them refuses the request, even if the verdict allows it.
+    """
 
     facts: Facts
     verdict: Verdict
@@ -95,18 +106,22 @@ class Judge:
         self._terms = terms
 
     def judge(self, request: Request, change: GuardedChange, snapshot: Snapshot, now: datetime, losses: Mapping[Target, Losses]) -> Judged:
-        """Raises UnableError if the snapshot lacks what the rule needs, and CountersignError for an unreadable object of ours."""
+        """Raises UnableError if the snapshot lacks what the rule needs, and CountersignError for an
+        unreadable object of ours.
+        """
         who = snapshot.directory.identify(request.user)
         findings, setting = NOTHING_FOUND, None
         if isinstance(change, Deletion):
             change = as_asked(change, request, who.key, snapshot, now)
-        if isinstance(change, Setting) and not isinstance(who, Agent):  # agents may never do this, so there is no need to parse it
+        # Agents may never do this, so there is no need to parse it.
+        if isinstance(change, Setting) and not isinstance(who, Agent):
             setting = self._setting(request, change, who, snapshot, now)
             hold, findings, closed_for_good = setting.result.hold, setting.findings, setting.result.closed_for_good
         elif isinstance(change, Setting):
             hold, closed_for_good = Hold((), ()), False
         else:
-            counted = None if stops(request) else losses.get(change.target)  # scaling to zero deletes no claims
+            # Scaling to zero deletes no claims.
+            counted = None if stops(request) else losses.get(change.target)
             hold, closed_for_good = holding(change, who, request.user, snapshot, self._terms.profile, counted), False
         facts = Facts(
             who=who,
@@ -155,9 +170,13 @@ class Judge:
                 return check_environment(new, snapshot, closed=registration_is_closed(snapshot, now), now=now)
 
     def _with_room(self, new: AgentIdentity, snapshot: Snapshot, findings: Findings) -> Findings:
-        """Refuse a new identity if it does not fit into the guards. Wider guards would send us other people's requests (invariant 8)."""
+        """Refuse a new identity if it does not fit into the guards.
+
+        Wider guards would send us other people's requests (invariant 8).
+        """
         known = snapshot.identities.get(new.meta.name)
-        # The API server sets creationTimestamp after admission. Without one, the new object would count as the oldest.
+        # The API server sets creationTimestamp after admission. Without one, the new object would
+        # count as the oldest.
         placed = replace(new, meta=known.meta if known else replace(new.meta, created=_LAST))
         if new.meta.name not in self._parsers.without_room({**snapshot.identities, new.meta.name: placed}.values()):
             return findings
@@ -165,9 +184,11 @@ class Judge:
 
 
 def question(judged: Judged) -> Question:
-    """What the live look must read: the current and the next round, both for this act and for the deletion of the namespace.
+    """What the live look must read: the current and the next round, both for this act and for the
+    deletion of the namespace.
 
-    A look has read enough when the verdict that follows from it needs nothing more. Only then the current round is certainly the last one.
+    A look has read enough when the verdict that follows from it needs nothing more. Only then the
+    current round is certainly the last one.
     """
     facts, target = judged.facts, judged.facts.change.target
     own_work = isinstance(judged.verdict, Permit) and judged.verdict.reason is not Reason.GLASS_BROKEN and may_be_own_work(facts)
@@ -190,13 +211,18 @@ def question(judged: Judged) -> Question:
 
 
 def _in_the_place_of_others(facts: Facts) -> tuple[Target, ...]:
-    """The target and its namespace. What replaces something that people signed for is no own work."""
+    """The target and its namespace.
+
+    What replaces something that people signed for is no own work.
+    """
     target, around = facts.change.target, facts.namespace
     return (target,) if around is None else (target, Target("", "v1", "namespaces", around.meta.name, uid=around.meta.uid))
 
 
 def must_be_kept(judged: Judged) -> bool:
-    """Whether the deletion is approved or own work, and an environment says that its data must be kept."""
+    """Whether the deletion is approved or own work, and an environment says that its data must be
+    kept.
+    """
     if judged.facts.stop:
         return False
     if judged.verdict.reason is Reason.OWN_WORK:
@@ -243,7 +269,9 @@ def _created(request: Request) -> datetime | None:
 
 
 def needs_count(judged: Judged) -> bool:
-    """A change request is about to be opened, and which environments hold the deletion depends on the claims that go with it."""
+    """A change request is about to be opened, and which environments hold the deletion depends on
+    the claims that go with it.
+    """
     change, verdict = judged.facts.change, judged.verdict
     is_new = isinstance(verdict, Withhold) and verdict.next_round > 0
     return is_new and isinstance(change, Deletion) and change.kind != NAMESPACES and fixed_losses(change.target) is None

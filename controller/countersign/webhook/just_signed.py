@@ -9,7 +9,10 @@ _JUST: Final = 1.0
 
 
 class JustSigned:
-    """Memory may not have a new Approval yet. So the webhook looks live at these requests before it refuses the change again."""
+    """Memory may not have a new Approval yet.
+
+    So the webhook looks live at these requests before it refuses the change again.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

@@ -39,7 +39,9 @@ class NewApprovals:
         return saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
 
     async def _check_target(self, signed: ChangeRequest, deadline: float) -> None:
-        """Raises ApprovalRefused if the target was changed after somebody had asked to delete it."""
+        """Raises ApprovalRefused if the target was changed after somebody had asked to delete
+        it.
+        """
         try:
             live = await self._outside.live.target(signed.target, timeout=self._outside.left(deadline, LOOK_SECONDS))
         except UnableError:

@@ -1,4 +1,7 @@
-"""Writes the change request of a refusal. Several replicas may try, but each act and round gets only one (docs/rules.md, The act)."""
+"""Writes the change request of a refusal.
+
+Several replicas may try, but each act and round gets only one (docs/rules.md, The act).
+"""
 
 import asyncio
 from dataclasses import dataclass, replace
@@ -24,7 +27,10 @@ from countersign.signatures.statement import act_of, lost_lines, names_of, rende
 
 class Requests(Protocol):
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
-        """False if the name is taken. Raises UnableError, and another CountersignError if the request can never be written."""
+        """False if the name is taken.
+
+        Raises UnableError, and another CountersignError if the request can never be written.
+        """
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
         """Raises UnableError."""
@@ -46,19 +52,26 @@ class Opened:
 
 
 class Opening:
-    """`remember`: the longest time until the watches show a new request. Until then, this object remembers it."""
+    """`remember`: the longest time until the watches show a new request.
+
+    Until then, this object remembers it.
+    """
 
     def __init__(self, requests: Requests, *, ttl: timedelta, bounds: Bounds, remember: timedelta) -> None:
         self._requests = requests
         self._ttl = ttl
         self._bounds = bounds
         self._remember = remember
-        self._recent: dict[tuple[str, int], tuple[datetime, ChangeRequest]] = {}  # by act and round; with requests that are being written
+        # By act and round; with requests that are being written.
+        self._recent: dict[tuple[str, int], tuple[datetime, ChangeRequest]] = {}
         self._looked: dict[str, datetime] = {}  # by the target's UID: when it was last read
         self._gone: set[str] = set()  # UIDs of deleted targets; a UID never comes back
 
     def full(self, facts: Facts, verdict: Withhold) -> Full | None:
-        """The limit that one more ChangeRequest would exceed. None if another replica has already opened this one."""
+        """The limit that one more ChangeRequest would exceed.
+
+        None if another replica has already opened this one.
+        """
         self._forget(facts)
         own = facts.act.digest, verdict.next_round
         if _is_shown(own, facts):
@@ -67,19 +80,24 @@ class Opening:
         return reached(_requester(facts.who), self._bounds, facts.snapshot, unseen, facts.now, gone=self._gone)
 
     async def recount(self, full: Full, facts: Facts, verdict: Withhold, live: LiveLook, *, timeout: float) -> Full | None:
-        """Check the limit again without requests whose targets are gone, since nobody has to decide on them."""
+        """Check the limit again without requests whose targets are gone, since nobody has to decide
+        on them.
+        """
         known = {request.target.uid for request in facts.snapshot.requests.values()}
         self._looked = {uid: at for uid, at in self._looked.items() if uid in known}
         self._gone &= known
         last = {request.target: self._looked.get(request.target.uid, _NEVER) for request in full.waiting if request.target.uid}
         due = sorted((target for target, at in last.items() if abs(facts.now - at) >= _LOOK_EVERY), key=last.__getitem__)[:_LOOKS]
-        self._looked |= dict.fromkeys((target.uid for target in due), facts.now)  # set at once, so that concurrent requests do not look too
+        # Set at once, so that concurrent requests do not look too.
+        self._looked |= dict.fromkeys((target.uid for target in due), facts.now)
         gone = await asyncio.gather(*(_is_gone(target, live, timeout) for target in due))
         self._gone |= {target.uid for target, is_gone in zip(due, gone, strict=True) if is_gone}
         return self.full(facts, verdict)
 
     async def find(self, facts: Facts, verdict: Withhold, *, timeout: float) -> ChangeRequest | None:
-        """The request of the verdict's next round, if another replica has opened it and memory does not have it yet. Raises UnableError."""
+        """The request of the verdict's next round, if another replica has opened it and memory does
+        not have it yet. Raises UnableError.
+        """
         draft = draft_request(facts, verdict, Losses(), self._ttl)
         for name in names_of(draft):
             existing = await self._requests.get(name, timeout=timeout)
@@ -89,15 +107,19 @@ class Opening:
 
     async def open(self, facts: Facts, verdict: Withhold, losses: Losses, *, timeout: float) -> Opened | Full:
         """Write the request of the verdict's next round. Raises UnableError."""
-        if full := self.full(facts, verdict):  # check again, directly before writing: other requests may have been opened since
+        # Check again, directly before writing: other requests may have been opened since.
+        if full := self.full(facts, verdict):
             return full
         draft = draft_request(facts, verdict, losses, self._ttl)
         key, ours = (facts.act.digest, draft.round), (facts.now, draft)
         self._recent.setdefault(key, ours)
         try:
             opened = await self._write(draft, timeout)
-        except BaseException:  # also if the deadline cancels us: a request that was not written must not count towards the limit
-            if self._recent.get(key) is ours:  # otherwise another review is writing the same request, or has written it
+        # Also if the deadline cancels us: a request that was not written must not count towards the
+        # limit.
+        except BaseException:
+            # Otherwise another review is writing the same request, or has written it.
+            if self._recent.get(key) is ours:
                 self._recent.pop(key)
             raise
         self._recent[key] = (facts.now, opened.request)
@@ -114,7 +136,10 @@ class Opening:
         raise UnableError("All possible names of the change request are taken.")
 
     def _forget(self, facts: Facts) -> None:
-        """Forget the requests that memory has now, and those from too long ago. A time in the future means that the clock was set back: forget these too."""
+        """Forget the requests that memory has now, and those from too long ago.
+
+        A time in the future means that the clock was set back: forget these too.
+        """
         self._recent = {
             key: (at, request)
             for key, (at, request) in self._recent.items()
@@ -142,7 +167,10 @@ def _is_same(existing: ChangeRequest, draft: ChangeRequest) -> bool:
 
 
 def draft_request(facts: Facts, verdict: Withhold, losses: Losses, ttl: timedelta) -> ChangeRequest:
-    """The request of a verdict's next round, without a name. Its statement is made from all other fields."""
+    """The request of a verdict's next round, without a name.
+
+    Its statement is made from all other fields.
+    """
     who, change = facts.who, facts.act.change
     losses = Losses() if facts.stop else losses
     draft = ChangeRequest(
@@ -163,7 +191,9 @@ def draft_request(facts: Facts, verdict: Withhold, losses: Losses, ttl: timedelt
 
 
 def required_signatures(facts: Facts, verdict: Withhold) -> int:
-    """The largest number that any environment requires, plus one for an unregistered human, their agent, and a machine (invariant 3)."""
+    """The largest number that any environment requires, plus one for an unregistered human, their
+    agent, and a machine (invariant 3).
+    """
     most = max((environment.approvals.required for environment in verdict.held), default=1)
     match facts.who:
         case Human(reviewer="") | Machine():

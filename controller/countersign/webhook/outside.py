@@ -46,7 +46,8 @@ class Outside:
     def recorded(self, request: Request, answer: Answer, seconds: float) -> Answer | None:
         """Record the decision before answering (invariant 11). None if that fails.
 
-        The answer names the record. So the API server's audit log later shows whether the record is missing from the decision log.
+        The answer names the record. So the API server's audit log later shows whether the record is
+        missing from the decision log.
         """
         try:
             self.log.append(decision(request, answer, now=self.clock.now(), milliseconds=seconds * 1000))

@@ -1,4 +1,6 @@
-"""One admission review, from request to answer. It never raises, and only a proven case is an allow.
+"""One admission review, from request to answer.
+
+It never raises, and only a proven case is an allow.
 
 1. identify and classify   2. judge from memory   3. look live before any allow   4. write the change request of a refusal
 5. record, then answer
@@ -80,7 +82,10 @@ class Review:
         return ""
 
     async def review(self, request: Request, *, deadline: float, rules: bool = False) -> Answer:
-        """`deadline` is on the clock's monotonic scale, seconds. `rules`: the API server sent it because it meets a row of the table."""
+        """`deadline` is on the clock's monotonic scale, seconds.
+
+        `rules`: the API server sent it because it meets a row of the table.
+        """
         started = self._outside.clock.monotonic()
         answer = await self._safely(request, deadline, rules=rules)
         seconds = self._outside.clock.monotonic() - started
@@ -109,7 +114,8 @@ class Review:
         """A refusal without a verdict, with the requester if it is known."""
         try:
             return with_context(request, self._outside.state.snapshot(), Withhold(answer.reason), answer=answer)
-        except UnableError:  # the cluster is not known yet, which usually is the reason of the refusal
+        # The cluster is not known yet, which usually is the reason of the refusal.
+        except UnableError:
             return _without_context(answer)
         except Exception:  # noqa: BLE001  # a refusal stays a refusal, even if we cannot tell who asked
             _log.exception("finding the requester of review %s failed", request.uid)
@@ -117,7 +123,8 @@ class Review:
 
     async def _answer(self, request: Request, deadline: float, *, rules: bool) -> Answer:
         snapshot = self._outside.state.snapshot()
-        if refused := refused_at_once(request, snapshot):  # at both paths, so that nobody is asked to sign for it
+        # At both paths, so that nobody is asked to sign for it.
+        if refused := refused_at_once(request, snapshot):
             return refused
         if rules:
             return await self._by_rules(request, deadline)
@@ -189,7 +196,9 @@ class Review:
         raise UnableError("other requests are changing the same change request at this moment.")
 
     async def _withheld(self, request: Request, judged: Judged, verdict: Withhold, deadline: float) -> Answer | Question:
-        """The refusal. If another replica has opened the same request before us, a question for one more look instead."""
+        """The refusal. If another replica has opened the same request before us, a question for one
+        more look instead.
+        """
         facts = judged.facts
         case = refusal.Case(facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name)
         current = verdict.request
@@ -236,7 +245,9 @@ class Review:
         return with_context(request, facts.snapshot, written, answer=answer)
 
     async def _dropping(self, request: Request, judged: Judged, deadline: float) -> Answer | None:
-        """The refusal of a scale to zero that would delete claims, signed for or not: nobody has counted them, and nobody would keep them."""
+        """The refusal of a scale to zero that would delete claims, signed for or not: nobody has
+        counted them, and nobody would keep them.
+        """
         old, facts = request.old_object, judged.facts
         deletes = any(text(each, *POLICY, "whenScaled") == "Delete" for each in (old, request.object))
         if old is None or not deletes or not leaves_no_replica(request):
@@ -250,7 +261,10 @@ class Review:
         return by_rule(with_context(request, facts.snapshot, Withhold(Reason.FORBIDDEN), answer=answer), "DropsClaims")
 
     async def _is_there(self, judged: Judged, deadline: float) -> bool:
-        """Check that the target exists before a change request is written: reviews can be forged. Memory has all namespaces."""
+        """Check that the target exists before a change request is written: reviews can be forged.
+
+        Memory has all namespaces.
+        """
         target = judged.facts.change.target
         known = judged.facts.snapshot.namespaces.get(target.name) if target.kind == NAMESPACES else None
         if operation_of(judged.facts.change) == "CREATE" or (known is not None and known.meta.uid == target.uid):
@@ -273,7 +287,10 @@ class Review:
         return await self._outside.live.losses(target, timeout=self._outside.left(deadline, _WRITE_SECONDS))
 
     async def _shrinking(self, request: Request, change: Shrinking, snapshot: Snapshot, deadline: float) -> Answer:
-        """Refuse agents a change that would delete claims. They can keep the claims instead, so nobody has to sign."""
+        """Refuse agents a change that would delete claims.
+
+        They can keep the claims instead, so nobody has to sign.
+        """
         owner, live = change.stateful_set, self._outside.live
         if not isinstance(
             snapshot.directory.identify(request.user), Agent
@@ -300,7 +317,10 @@ class Review:
         return by_rule(await self._guarded(request, found.access, found.snapshot, deadline), found.rule)
 
     async def _stopping(self, request: Request, target: Target, snapshot: Snapshot, deadline: float) -> Answer:
-        """Judge the request like an update of the object itself. So a signature covers both ways to scale the object to zero."""
+        """Judge the request like an update of the object itself.
+
+        So a signature covers both ways to scale the object to zero.
+        """
         live = await self._outside.live.target(target, timeout=self._outside.left(deadline, LOOK_SECONDS))
         change = deletion_of(replace(request, old_object=live)) if live is not None else None
         if not isinstance(change, Deletion) or change.target.uid != target.uid:
@@ -332,7 +352,9 @@ def _without_context(answer: Answer) -> Answer:
 
 
 def _not_kept(request: Request, judged: Judged, verdict: Permit, disks: Sequence[str]) -> Answer:
-    """The refusal of an approved deletion while some of its data would be gone for good (docs/rules.md, What is kept)."""
+    """The refusal of an approved deletion while some of its data would be gone for good
+    (docs/rules.md, What is kept).
+    """
     facts = judged.facts
     case = refusal.Case(facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name)
     withheld = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)

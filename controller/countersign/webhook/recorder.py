@@ -1,4 +1,7 @@
-"""The service behind /history: it keeps what is deleted or changed (docs/undo.md). It decides nothing."""
+"""The service behind /history: it keeps what is deleted or changed (docs/undo.md).
+
+It decides nothing.
+"""
 
 import asyncio
 import base64
@@ -40,12 +43,17 @@ _log: Final = logging.getLogger(__name__)
 _SECONDS: Final = 4.0
 _PAUSE: Final = 0.2
 _READY: Final = (Outcome.APPROVED, Outcome.EXECUTED)
-_MOST_BEHIND: Final = 16  # writes after their answers; further updates wait for theirs, so memory stays flat
-_AT_LEAST: Final = timedelta(days=1)  # where no environment keeps anything; the record of a signed deletion may say more
+# Writes after their answers; further updates wait for theirs, so memory stays flat.
+_MOST_BEHIND: Final = 16
+# Where no environment keeps anything; the record of a signed deletion may say more.
+_AT_LEAST: Final = timedelta(days=1)
 
 
 class Recorder:
-    """`contents`: whether those of Secrets are kept. `road`: the refusal of an agent that was refused before (road.py)."""
+    """`contents`: whether those of Secrets are kept.
+
+    `road`: the refusal of an agent that was refused before (road.py).
+    """
 
     def __init__(
         self,
@@ -74,7 +82,10 @@ class Recorder:
         self._counted.labels("false")
 
     async def answer(self, body: bytes) -> Reply:
-        """Raises ReviewRefused. The API server then lets ordinary work pass, and controllers try again."""
+        """Raises ReviewRefused.
+
+        The API server then lets ordinary work pass, and controllers try again.
+        """
         request = decode(body)
         try:
             if refused := await self._road(request):
@@ -84,7 +95,8 @@ class Recorder:
                 and not request.dry_run
                 and {*_owners(request.object)} - {*_owners(request.old_object)}
             ):
-                # The garbage collector may now delete it unseen. This entry counts only once the object is gone.
+                # The garbage collector may now delete it unseen. This entry counts only once the
+                # object is gone.
                 await self._keep(replace(request, operation=Operation.DELETE, object=None))
             lost = "" if request.dry_run or self._needs_signatures(request) else await self._keep(request)
         except UnableError as error:
@@ -100,7 +112,9 @@ class Recorder:
             return ""
 
     def _needs_signatures(self, request: Request) -> bool:
-        """Whether /validate, which the API server asks at the same time, either refuses this deletion or calls `keep_signed`."""
+        """Whether /validate, which the API server asks at the same time, either refuses this
+        deletion or calls `keep_signed`.
+        """
         is_deletion = request.operation is Operation.DELETE and request.user.username not in BUILTIN_CONTROLLERS
         change = classify(request) if is_deletion and request.kind in KINDS else None
         if not isinstance(change, Deletion):
@@ -112,9 +126,12 @@ class Recorder:
         return isinstance(verdict, Withhold) or verdict.request is not None
 
     async def keep_signed(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
-        """Keep a deletion that /validate is about to allow. False if the API servers would not show us yet what goes with it.
+        """Keep a deletion that /validate is about to allow.
 
-        The operator says `Approved` only once they would, and this waits `seconds` for it. Raises UnableError.
+        False if the API servers would not show us yet what goes with it.
+
+        The operator says `Approved` only once they would, and this waits `seconds` for it. Raises
+        UnableError.
         """
         if signed is None or request.dry_run or request.operation is not Operation.DELETE:
             return True
@@ -213,7 +230,10 @@ def _seal(entry: Entry, listed: JsonObject, data: JsonObject) -> Json:
 
 
 def _may_pass(error: ApiError) -> bool:
-    """Whether the same write may work in a moment. A quota or a full etcd must not hold a deletion up."""
+    """Whether the same write may work in a moment.
+
+    A quota or a full etcd must not hold a deletion up.
+    """
     return error.status in (0, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 
 

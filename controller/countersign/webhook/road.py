@@ -1,4 +1,7 @@
-"""Refuses an agent the next way after a refusal (decision/road.py). The API server asks by the history's entry, which passes without an answer."""
+"""Refuses an agent the next way after a refusal (decision/road.py).
+
+The API server asks by the history's entry, which passes without an answer.
+"""
 
 import asyncio
 import logging
@@ -29,7 +32,8 @@ from countersign.webhook.outside import Outside
 
 _log: Final = logging.getLogger(__name__)
 
-_SECONDS: Final = 1.2  # for reading. With the next, less than the two seconds that the API server waits
+# For reading. With the next, less than the two seconds that the API server waits.
+_SECONDS: Final = 1.2
 _NOTE_SECONDS: Final = 0.5
 _MOST_NOTED: Final = 30
 _METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
@@ -59,7 +63,8 @@ class Road:
                 closed = await (self._on_node(place.name, roads) if verb == "cordon" else self._inside(request, change, roads))
         except (CountersignError, TimeoutError) as error:
             _log.warning("reading whose %a is failed: %s", place.words, error)
-            closed = roads.get(request.namespace)  # in doubt it is somebody else's; but a node may have nothing to do with it
+            # In doubt it is somebody else's; but a node may have nothing to do with it.
+            closed = roads.get(request.namespace)
         if closed is None:
             return None
         if closed.until is None and not request.dry_run:
@@ -75,7 +80,10 @@ class Road:
         return None if is_free else roads[request.namespace]
 
     async def _has_own_rule(self, request: Request, change: Deletion) -> bool:
-        """Whether /validate judges it at the same time: for its kind, or since it owns data. Then people can sign for it."""
+        """Whether /validate judges it at the same time: for its kind, or since it owns data.
+
+        Then people can sign for it.
+        """
         if request.operation is not Operation.DELETE and not stops(request):
             return False
         state, now = self._outside.state, self._outside.clock.now()

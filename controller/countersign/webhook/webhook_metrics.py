@@ -1,4 +1,7 @@
-"""Prometheus metrics of the webhook. For speed, each decision only increments a counter that was created before."""
+"""Prometheus metrics of the webhook.
+
+For speed, each decision only increments a counter that was created before.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -94,7 +97,9 @@ class PrometheusMetrics:
         self._undecided.labels("error").inc()
 
     def gauge(self, name: str, help_text: str, label: str, read: Gauges) -> None:
-        """A gauge that is computed when it is scraped: one value for each `label`, in the unit that `name` ends with."""
+        """A gauge that is computed when it is scraped: one value for each `label`, in the unit that
+        `name` ends with.
+        """
         self._registry.register(_Gauge(name, help_text, label, read))
 
     def exposition(self) -> tuple[bytes, str]:

@@ -1,4 +1,7 @@
-"""Warns if an agent's ServiceAccount does not exist. If the name is misspelt, nobody is held back, and the real agent can delete without signatures."""
+"""Warns if an agent's ServiceAccount does not exist.
+
+If the name is misspelt, nobody is held back, and the real agent can delete without signatures.
+"""
 
 from collections.abc import Collection
 from difflib import get_close_matches
@@ -12,7 +15,10 @@ _ALIKE: Final = 0.8
 
 
 def accounts_in(cluster: Cluster) -> frozenset[str] | None:
-    """All ServiceAccounts, as NAMESPACE/NAME. None if this person may not list them. Raises KubectlError."""
+    """All ServiceAccounts, as NAMESPACE/NAME. None if this person may not list them.
+
+    Raises KubectlError.
+    """
     return names_of(list_if_allowed(cluster, "serviceaccounts", "--all-namespaces"))
 
 

@@ -1,4 +1,7 @@
-"""Adds objects to the cluster for a person. It shows them as YAML, then applies them with kubectl, or prints them for GitOps."""
+"""Adds objects to the cluster for a person.
+
+It shows them as YAML, then applies them with kubectl, or prints them for GitOps.
+"""
 
 import argparse
 import json
@@ -48,10 +51,11 @@ def submit(options: argparse.Namespace, documents: Sequence[JsonObject], *, repl
 
 
 def add(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject], *, replace: bool = False, yes: bool = False) -> int:
-    """Show the changes, ask unless `yes`, and apply them in this order. It stops at the first failure, so that an agent gets no rights before its identity
-    is in force.
+    """Show the changes, ask unless `yes`, and apply them in this order. It stops at the first
+    failure, so that an agent gets no rights before its identity is in force.
 
-    Existing objects keep all their values; with `replace`, only their metadata. Raises CountersignError.
+    Existing objects keep all their values; with `replace`, only their metadata. Raises
+    CountersignError.
     """
     *live, context = at_once(*(partial(existing, cluster, document) for document in documents), partial(_context, cluster))
     merged = [_merged(old, document, replace=replace) for document, old in zip(documents, live, strict=True)]
@@ -98,7 +102,10 @@ def _create(cluster: Cluster, document: JsonObject) -> None:
 
 
 def _try_change(cluster: Cluster, document: JsonObject) -> None:
-    """Raises CountersignError if the API server would drop a field. For a patch it only warns of that, and stores the rest."""
+    """Raises CountersignError if the API server would drop a field.
+
+    For a patch it only warns of that, and stores the rest.
+    """
     if document["apiVersion"] != API_VERSION:
         return
     name, patch = text(document, "metadata", "name"), json.dumps({"spec": document["spec"]})
@@ -131,7 +138,10 @@ def _wait_until_in_force(cluster: Cluster, document: JsonObject) -> None:
 
 
 def existing(cluster: Cluster, document: JsonObject) -> JsonObject:
-    """The object of this kind and name as the cluster has it; empty if there is none. Raises KubectlError."""
+    """The object of this kind and name as the cluster has it; empty if there is none.
+
+    Raises KubectlError.
+    """
     namespace = text(document, "metadata", "namespace")
     try:
         found: JsonObject = cluster.read(
@@ -145,7 +155,10 @@ def existing(cluster: Cluster, document: JsonObject) -> JsonObject:
 
 
 def _merged(old: JsonObject, document: JsonObject, *, replace: bool) -> Json:
-    """The document together with what the existing object has. Empty if the object needs no change."""
+    """The document together with what the existing object has.
+
+    Empty if the object needs no change.
+    """
     kept = {key: old[key] for key in document if key in old and key != "metadata"}
     new = {key: value for key, value in document.items() if key != "metadata"}
     wanted = new if replace else _united(kept, new)
@@ -160,9 +173,13 @@ def _say_difference(terminal: Terminal, old: JsonObject, new: JsonObject) -> Non
 
 
 def _change(cluster: Cluster, document: JsonObject, old: JsonObject) -> None:
-    """Patch an existing object. `kubectl apply` would also remove labels and annotations that an earlier `kubectl apply` has set.
+    """Patch an existing object.
 
-    `old`: the object that the person has seen. If it has changed since, this raises CountersignError: a key that a colleague has removed must not come back.
+    `kubectl apply` would also remove labels and annotations that an earlier `kubectl apply` has
+    set.
+
+    `old`: the object that the person has seen. If it has changed since, this raises
+    CountersignError: a key that a colleague has removed must not come back.
     """
     now = existing(cluster, document)
     patch = {key: value for key, value in document.items() if key != "metadata"}
@@ -184,7 +201,10 @@ def _united(old: Any, new: Any) -> Any:
 
 
 def united_keys(old: Sequence[Any], new: Sequence[Any]) -> list[Any]:
-    """Both lists, without repetitions. A public key that stands in both is as in the new one: it may have been renewed."""
+    """Both lists, without repetitions.
+
+    A public key that stands in both is as in the new one: it may have been renewed.
+    """
     renewed = {key: each for each in new if (key := text(each, "publicKey"))}
     kept = [renewed.get(text(each, "publicKey"), each) for each in old]
     return [*kept, *(each for each in new if each not in kept)]

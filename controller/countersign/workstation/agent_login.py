@@ -1,4 +1,6 @@
-"""Creates the kubeconfig with which an agent logs in, without the person's credentials, and checks that the API server recognises the agent."""
+"""Creates the kubeconfig with which an agent logs in, without the person's credentials, and checks
+that the API server recognises the agent.
+"""
 
 import tempfile
 from collections.abc import Collection, Sequence
@@ -16,7 +18,10 @@ from countersign.workstation.kubectl import Cluster, KubectlError
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """A context in the agent's kubeconfig. `place`: a cluster from the person's kubeconfig. `user`: the agent's credentials for it."""
+    """A context in the agent's kubeconfig.
+
+    `place`: a cluster from the person's kubeconfig. `user`: the agent's credentials for it.
+    """
 
     name: str
     place: JsonObject
@@ -43,13 +48,16 @@ def _members(agent: str, context: Context) -> Json:
 
 
 def check_login(cluster: Cluster, account: Account) -> str:
-    """The username. Raises CountersignError if the API server does not know the user of `cluster` as the agent."""
+    """The username. Raises CountersignError if the API server does not know the user of `cluster`
+    as the agent.
+    """
     direct = "Choose a context that reaches the API server itself: --context NAME (`kubectl config get-contexts` lists them)."
     try:
         seen = text(cluster.read("auth", "whoami"), "status", "userInfo", "username")
     except KubectlError as error:
         if f'"{account.username}"' in error.answer:
-            return account.username  # the agent may not use `whoami`, but the API server's error names its username
+            # The agent may not use `whoami`, but the API server's error names its username.
+            return account.username
         if "plugin" in error.answer and "allow" in error.answer:
             raise KubectlError(
                 f"{error.answer}\nYour kuberc file does not allow this login program. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents.md",
@@ -68,7 +76,10 @@ def check_login(cluster: Cluster, account: Account) -> str:
 
 
 def check_mark(cluster: Cluster, identity: JsonObject) -> str:
-    """The username with which `cluster` logs in. Raises CountersignError if that login is not the agent's."""
+    """The username with which `cluster` logs in.
+
+    Raises CountersignError if that login is not the agent's.
+    """
     from countersign.decision.identify import matches, shown  # noqa: PLC0415  # few agents log in with marks, and schemas take long to load
     from countersign.decision.request import UserInfo  # noqa: PLC0415  # as above
     from countersign.resources.schema import parse_agent_identity  # noqa: PLC0415  # as above
@@ -100,7 +111,10 @@ def private_folder() -> tempfile.TemporaryDirectory[str]:
 
 
 def kubeconfig_with_token(cluster: Cluster, agent: str, duration: str, namespace: str) -> tuple[Json, str]:
-    """A kubeconfig that needs no other file, and the time when its token ends (RFC 3339). Raises CountersignError."""
+    """A kubeconfig that needs no other file, and the time when its token ends (RFC 3339).
+
+    Raises CountersignError.
+    """
     account = account_in(identity_of(cluster, agent))
     if account is None:
         raise CountersignError(f"The agent {agent!a} has no ServiceAccount, and so no token. Use the kubeconfig with which it logs in.")
@@ -120,7 +134,8 @@ def kubeconfig_with_token(cluster: Cluster, agent: str, duration: str, namespace
 class Login:
     """The files of one run: a kubeconfig with a context for each cluster, and the tokens beside it.
 
-    Once the agent has started, the kubeconfig is not written again: the agent may have chosen another namespace in it.
+    Once the agent has started, the kubeconfig is not written again: the agent may have chosen
+    another namespace in it.
     """
 
     def __init__(self, agent: str, folder: Path, left_out: Collection[str] = ()) -> None:
@@ -133,7 +148,10 @@ class Login:
         self._left_out = left_out
 
     def add(self, cluster: Cluster, identity: JsonObject, namespace: str = "") -> str:
-        """The agent's username there. Raises CountersignError, also if the API server does not know the login as the agent."""
+        """The agent's username there.
+
+        Raises CountersignError, also if the API server does not know the login as the agent.
+        """
         own = current_context(cluster)
         account = account_in(identity)
         if account:
@@ -153,7 +171,8 @@ class Login:
             left_out = f"Left out of the agent's environment: {', '.join(self._left_out)}. If its login needs one: --keep NAME"
             raise KubectlError(f"{error}\n{left_out}", error.answer) from None
         self._chosen[context.name] = context
-        # Makefiles and Terraform name the person's usual context, which may be another one of this cluster.
+        # Makefiles and Terraform name the person's usual context, which may be another one of this
+        # cluster.
         for each in _contexts_beside(cluster.read("config", "view", "--raw"), context.name):
             self._others[text(each, "name")] = Context(text(each, "name"), place, text(each, "context", "namespace"), user)
         write_private(self.kubeconfig, kubeconfig(self._agent, self.contexts))
@@ -170,7 +189,10 @@ class Login:
 
 
 def _contexts_beside(config: JsonObject, name: str) -> list[JsonObject]:
-    """The contexts that lead to the same cluster as the context `name`, with that one. Their cluster entries may have different names."""
+    """The contexts that lead to the same cluster as the context `name`, with that one.
+
+    Their cluster entries may have different names.
+    """
     clusters, users = ({text(each, "name"): each for each in items(config, kind)} for kind in ("clusters", "users"))
 
     def way(context: JsonObject) -> object:

@@ -24,9 +24,11 @@ def agent_documents(
     only_in: Sequence[str] = (),
     starters: Sequence[str] = (),
 ) -> list[Json]:
-    """The objects in the order in which they must be created: Countersign must know the agent before it gets rights.
+    """The objects in the order in which they must be created: Countersign must know the agent
+    before it gets rights.
 
-    `sponsors`: usernames, or names of Reviewers. `only_in`: the namespaces in which the agent works; none stands for the whole cluster.
+    `sponsors`: usernames, or names of Reviewers. `only_in`: the namespaces in which the agent
+    works; none stands for the whole cluster.
     `starters`: usernames of those who may start it with `run`, without any other right.
     """
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
@@ -45,7 +47,8 @@ def agent_documents(
             "spec": {"sponsors": list(sponsors), "subjects": [account]},
         },
         *(_binding(f"agent-{name}", AGENT_ROLE, [account], place) for place in only_in or [""]),
-        # Change requests are cluster-scoped. Without this binding, the agent could not read whether people have signed its requests.
+        # Change requests are cluster-scoped. Without this binding, the agent could not read whether
+        # people have signed its requests.
         *([limited_binding(name, account)] if only_in else []),
         *(_right_to_start(name, namespace, starters) if starters else []),
     ]
@@ -74,7 +77,10 @@ def marked_agents(name: str, group: str) -> list[Json]:
 
 
 def _right_to_start(name: str, namespace: str, usernames: Sequence[str]) -> list[Json]:
-    """The rights to read this identity and to get tokens of this account. One ClusterRole for both would also allow tokens of accounts with the same name."""
+    """The rights to read this identity and to get tokens of this account.
+
+    One ClusterRole for both would also allow tokens of accounts with the same name.
+    """
     people = [{"apiGroup": _RBAC, "kind": "User", "name": username} for username in usernames]
     return [*_right(name, "", _READ_IDENTITY, people), *_right(name, namespace, _GET_TOKEN, people)]
 

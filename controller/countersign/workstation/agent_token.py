@@ -1,4 +1,6 @@
-"""Short-lived tokens of an agent's ServiceAccount, and the remedy for people who may not get one."""
+"""Short-lived tokens of an agent's ServiceAccount, and the remedy for people who may not get
+one.
+"""
 
 import json
 import os
@@ -20,7 +22,10 @@ from countersign.workstation.program_name import program
 LIFETIME: Final = "1h"
 """The lifetime that we request for a token. Some API servers give less, down to ten minutes."""
 _SOONEST, LATEST = 60.0, 20 * 60.0
-"""The shortest and the longest time until a token is renewed, in seconds. They limit the effect of a wrong clock on this machine."""
+"""The shortest and the longest time until a token is renewed, in seconds.
+
+They limit the effect of a wrong clock on this machine.
+"""
 
 EXEC_API: Final = "client.authentication.k8s.io/v1"
 
@@ -36,7 +41,10 @@ class Account:
 
 
 def identity_of(cluster: Cluster, agent: str, making: str = "") -> JsonObject:
-    """The AgentIdentity of this name. Raises CountersignError with the remedy. `making`: the command that creates it, if not `run`."""
+    """The AgentIdentity of this name.
+
+    Raises CountersignError with the remedy. `making`: the command that creates it, if not `run`.
+    """
     try:
         found: JsonObject = cluster.read("get", f"agentidentities.{GROUP}", agent)
     except KubectlError as error:
@@ -52,7 +60,10 @@ def identity_of(cluster: Cluster, agent: str, making: str = "") -> JsonObject:
 
 
 def account_in(identity: JsonObject) -> Account | None:
-    """The account under which the agent runs: the first that its identity names. None if it names no single ServiceAccount."""
+    """The account under which the agent runs: the first that its identity names.
+
+    None if it names no single ServiceAccount.
+    """
     for subject in items(identity, "spec", "subjects"):
         if text(subject, "kind") == "ServiceAccount" and text(subject, "name") != "*":
             return Account(text(subject, "namespace"), text(subject, "name"))
@@ -101,8 +112,9 @@ def _username(cluster: Cluster) -> str:
 class Token:
     """An agent's token for one cluster, in a file.
 
-    Clients read it by an exec plugin that prints the file. All of them know such plugins, since clouds need them, and ask again once a token
-    has ended. `tokenFile` would be simpler, but JavaScript's client, and so many an MCP server, does not read it.
+    Clients read it by an exec plugin that prints the file. All of them know such plugins, since
+    clouds need them, and ask again once a token has ended. `tokenFile` would be simpler, but
+    JavaScript's client, and so many an MCP server, does not read it.
     """
 
     def __init__(self, cluster: Cluster, agent: str, account: Account, file: Path) -> None:
@@ -141,7 +153,10 @@ def renewal_in(ends: str, now: datetime) -> float:
 
 
 def write_private(path: Path, document: Json) -> None:
-    """Replace the file in one step, since another program may read it at the same time. Only this user can read it."""
+    """Replace the file in one step, since another program may read it at the same time.
+
+    Only this user can read it.
+    """
     whole = path.with_suffix(".new")
     with open(os.open(whole, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:  # noqa: PTH123  # with its mode from the start
         json.dump(document, file, indent=2)

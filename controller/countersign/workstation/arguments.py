@@ -1,4 +1,6 @@
-"""The command line of every command: its help, and kubectl's own flags, which are handed on to kubectl."""
+"""The command line of every command: its help, and kubectl's own flags, which are handed on to
+kubectl.
+"""
 
 import argparse
 import shlex
@@ -21,7 +23,11 @@ _FLAGS: Final = (
 
 
 def command_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
-    """A parser with kubectl's flags. `examples`: lines with a command and its purpose; `{program}` stands for the program name that people typed."""
+    """A parser with kubectl's flags.
+
+    `examples`: lines with a command and its purpose; `{program}` stands for the program name that
+    people typed.
+    """
     parser = argparse.ArgumentParser(
         prog=f"{program()} {name}".strip(),
         description=description,
@@ -67,7 +73,10 @@ def kubectl_of(options: argparse.Namespace) -> Kubectl:
 
 
 def contexts_of(options: argparse.Namespace) -> list[Kubectl]:
-    """One for each --context, for commands that take several. Without one, the current context's."""
+    """One for each --context, for commands that take several.
+
+    Without one, the current context's.
+    """
     name = _destination("--context")
     chosen = [[each] for each in dict.fromkeys(getattr(options, name))] or [[]]
     return [kubectl_of(argparse.Namespace(**{**vars(options), name: context})) for context in chosen]

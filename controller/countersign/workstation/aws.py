@@ -1,4 +1,7 @@
-"""Asks AWS's token service whom it takes a token for. AssumeRoleWithWebIdentity needs no signed request, so no SDK."""
+"""Asks AWS's token service whom it takes a token for.
+
+AssumeRoleWithWebIdentity needs no signed request, so no SDK.
+"""
 
 import ssl
 from collections.abc import Mapping
@@ -21,7 +24,10 @@ _ARN: Final = ".//{*}AssumedRoleUser/{*}Arn"
 
 
 def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
-    """The ARN of a session. Raises CountersignError, also if the role gives longer sessions than reviewers have read."""
+    """The ARN of a session.
+
+    Raises CountersignError, also if the role gives longer sessions than reviewers have read.
+    """
     answer = _assume(environment, _SHORTEST)
     if not (arn := answer.findtext(_ARN)):
         raise CountersignError(

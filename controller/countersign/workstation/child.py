@@ -58,7 +58,10 @@ _LAST_RENEWAL: Final = 5.0  # seconds: longer than that, it waits for a person t
 
 
 def credentials_in(environment: Mapping[str, str]) -> list[str]:
-    """The variables with credentials of the person, or with the way to them. Proxies are not included, since the agent needs them too."""
+    """The variables with credentials of the person, or with the way to them.
+
+    Proxies are not included, since the agent needs them too.
+    """
     return sorted(
         name
         for name, value in environment.items()
@@ -68,12 +71,18 @@ def credentials_in(environment: Mapping[str, str]) -> list[str]:
 
 
 def files_in_reach(home: Path) -> list[str]:
-    """The person's usual files with credentials that exist. The program can read them, whatever its environment is."""
+    """The person's usual files with credentials that exist.
+
+    The program can read them, whatever its environment is.
+    """
     return [f"~/{name}" for name in _FILES if (home / name).exists()]
 
 
 def logins_in_reach(home: Path, kubeconfigs: str) -> list[str]:
-    """Files with which kubectl would log in to a cluster as somebody else. `kubeconfigs`: the person's variable KUBECONFIG."""
+    """Files with which kubectl would log in to a cluster as somebody else.
+
+    `kubeconfigs`: the person's variable KUBECONFIG.
+    """
     found = [
         path for path in (home / ".kube/config", *map(Path, filter(None, kubeconfigs.split(os.pathsep))), _OF_THE_POD) if path.exists()
     ]
@@ -81,12 +90,17 @@ def logins_in_reach(home: Path, kubeconfigs: str) -> list[str]:
 
 
 def starts_elsewhere(name: str) -> bool:
-    """Whether this program may pass its work to a program that already runs, or that runs as another user or on another machine."""
+    """Whether this program may pass its work to a program that already runs, or that runs as
+    another user or on another machine.
+    """
     return Path(name).stem.lower() in _STARTING_ELSEWHERE
 
 
 def program(name: str) -> str:
-    """The full path, which Windows needs for scripts. Raises CountersignError if there is no such program."""
+    """The full path, which Windows needs for scripts.
+
+    Raises CountersignError if there is no such program.
+    """
     found = shutil.which(name)
     if found is None:
         raise CountersignError(f"There is no program {name!a} in the PATH.")
@@ -116,9 +130,13 @@ def _leave(number: int, _frame: FrameType | None) -> None:
 
 
 def run(command: Sequence[str], environment: Mapping[str, str], renew: Callable[[], float], wait: float) -> int:
-    """The child's exit status. `renew` is called after `wait` seconds by the clock on the wall, returns how long to wait again, and must not raise.
+    """The child's exit status.
 
-    Signals go to the child, and we end after it. What the keyboard sends reaches it anyway. Raises CountersignError if it cannot be started.
+    `renew` is called after `wait` seconds by the clock on the wall, returns how long to wait again,
+    and must not raise.
+
+    Signals go to the child, and we end after it. What the keyboard sends reaches it anyway. Raises
+    CountersignError if it cannot be started.
     """
     relay = _Relay()
     before = {number: signal.signal(number, relay.hear) for number in _heeded((*_KEYBOARD, *_ENDING))}
@@ -172,7 +190,9 @@ class _Relay:
 
 
 def _has_keyboard() -> bool:
-    """Whether Ctrl-C goes to us and to the child: to the foreground group of the terminal, whatever the standard input is."""
+    """Whether Ctrl-C goes to us and to the child: to the foreground group of the terminal, whatever
+    the standard input is.
+    """
     if os.name == "nt":
         return True
     try:
@@ -191,5 +211,7 @@ def _numbers(names: Collection[str]) -> list[signal.Signals]:
 
 
 def _heeded(names: Collection[str]) -> list[signal.Signals]:
-    """Those that we were not told to ignore: `nohup` does that, and so do scripts for what they start in the background."""
+    """Those that we were not told to ignore: `nohup` does that, and so do scripts for what they
+    start in the background.
+    """
     return [number for number in _numbers(names) if signal.getsignal(number) != signal.SIG_IGN]

@@ -32,7 +32,8 @@ def open_doors(
             f"A cloud trusts these accounts, and they are not registered: {listed(unknown, _NAMED)}. A pod under one gets its role.",
             f"kubectl countersign add cloud-account {unknown[0]}, with --unsigned if its role can delete nothing: {MANUAL}cloud.md",
         )
-    if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):  # AKS needs no tenant
+    # AKS needs no tenant.
+    if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):
         yield (
             f"The annotations of these cloud accounts name another role than reviewers read: {listed(wrong, _NAMED)}.",
             f"kubectl countersign add cloud-account {wrong[0]} --role ROLE",

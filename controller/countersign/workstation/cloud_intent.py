@@ -1,4 +1,7 @@
-"""What a command says that it will do to a cloud. Of a plan, only actions and addresses leave this module: its values hold secrets."""
+"""What a command says that it will do to a cloud.
+
+Of a plan, only actions and addresses leave this module: its values hold secrets.
+"""
 
 import json
 import re
@@ -51,7 +54,10 @@ def _showing(command: Sequence[str]) -> list[str]:
 
 
 def plan_of(document: JsonObject) -> Plan:
-    """From the output of `show -json`. Within one action, types that usually hold data come first."""
+    """From the output of `show -json`.
+
+    Within one action, types that usually hold data come first.
+    """
     ranked = sorted(
         (ACTIONS.index(action), not _HOLDS_DATA.search(text(each, "type")), text(each, "address") + " (deposed)" * ("deposed" in each))
         for each in items(document, "resource_changes")
@@ -83,7 +89,10 @@ def _without_secrets(words: Sequence[str]) -> Iterator[str]:
 
 
 def _line(words: str) -> str:
-    """One printable line that fits into a statement. A cut is marked as in signatures/statement.py."""
+    """One printable line that fits into a statement.
+
+    A cut is marked as in signatures/statement.py.
+    """
     whole = "".join(char if char.isprintable() else ascii(char)[1:-1] for char in words)
     if is_line(whole):
         return whole

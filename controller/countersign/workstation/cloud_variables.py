@@ -23,7 +23,10 @@ def other_logins(environment: Mapping[str, str]) -> list[str]:
 
 
 def without_logins(environment: Mapping[str, str], folder: Path) -> dict[str, str]:
-    """The tools also look for logins in the home folder. Here they find empty files in `folder` instead."""
+    """The tools also look for logins in the home folder.
+
+    Here they find empty files in `folder` instead.
+    """
     empty, left_out = folder / "no-login", other_logins(environment)
     empty.touch()
     region = _region(environment)

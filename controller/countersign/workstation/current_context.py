@@ -1,4 +1,6 @@
-"""Finds the cluster that kubectl uses: the one in the kubeconfig, or in a pod without a kubeconfig, the pod's own cluster."""
+"""Finds the cluster that kubectl uses: the one in the kubeconfig, or in a pod without a kubeconfig,
+the pod's own cluster.
+"""
 
 import os
 from base64 import b64encode
@@ -12,7 +14,10 @@ _ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 def current_context(cluster: Cluster) -> JsonObject:
-    """A kubeconfig with this cluster and its context alone, to be used from any folder. It may hold the person's credentials. Raises KubectlError."""
+    """A kubeconfig with this cluster and its context alone, to be used from any folder.
+
+    It may hold the person's credentials. Raises KubectlError.
+    """
     try:
         found: JsonObject = cluster.read("config", "view", "--minify", "--flatten", "--raw")
     except KubectlError as error:
@@ -25,7 +30,9 @@ def current_context(cluster: Cluster) -> JsonObject:
 
 
 def _resolve_paths(cluster: Cluster, name: str, user: Json) -> None:
-    """Relative files of a login are in the folder of its kubeconfig (client-go: clientcmd.ResolveLocalPaths). `kubectl config view` keeps them relative."""
+    """Relative files of a login are in the folder of its kubeconfig (client-go:
+    clientcmd.ResolveLocalPaths). `kubectl config view` keeps them relative.
+    """
     named = [(user, "tokenFile")] if user.get("tokenFile") else []
     if os.sep in text(user, "exec", "command"):  # any other is in the PATH
         named.append((user["exec"], "command"))

@@ -1,4 +1,7 @@
-"""Whether an agent's login can act as somebody else. With `kubectl --as`, Countersign sees only that other user."""
+"""Whether an agent's login can act as somebody else.
+
+With `kubectl --as`, Countersign sees only that other user.
+"""
 
 from functools import partial
 from typing import Final
@@ -14,7 +17,9 @@ _IDENTITIES: Final = frozenset({"*", "users", "serviceaccounts", "nodes"})
 
 
 def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
-    """A warning for the person who starts the agent, or "". An agent without an account uses the login of `cluster`."""
+    """A warning for the person who starts the agent, or "". An agent without an account uses the
+    login of `cluster`.
+    """
     if not account_in(identity):
         remedy = f"Start the agent with an account of its own instead: {MANUAL}agents.md#start-it-under-that-identity"
         try:
@@ -27,7 +32,10 @@ def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
 
 
 def _may_impersonate(cluster: Cluster, namespace: str) -> bool:
-    """Only the list of rules shows rights for single names. Only the questions reach a cloud's authorizer. Raises KubectlError."""
+    """Only the list of rules shows rights for single names.
+
+    Only the questions reach a cloud's authorizer. Raises KubectlError.
+    """
     own = current_context(cluster)
     if any(text(user, "user", "as") for user in items(own, "users")):
         return True  # the mark itself is an impersonation, which the agent can leave out
@@ -39,13 +47,15 @@ def _may_impersonate(cluster: Cluster, namespace: str) -> bool:
     )
     if any(answer.get("allowed") for answer in answers):
         return True
-    is_denied = all(answer.get("denied") for answer in answers)  # by Countersign's authorizer, whatever RBAC grants
+    # By Countersign's authorizer, whatever RBAC grants.
+    is_denied = all(answer.get("denied") for answer in answers)
     return not is_denied and any(map(_impersonates, items(rules, "resourceRules")))
 
 
 def _ask(cluster: Cluster, kind: str, spec: JsonObject) -> JsonObject:
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
-    return mapping(cluster.write("create", review, "--validate=false"), "status")  # validating needs the right to list CRDs
+    # Validating needs the right to list CRDs.
+    return mapping(cluster.write("create", review, "--validate=false"), "status")
 
 
 def _impersonates(rule: JsonObject) -> bool:

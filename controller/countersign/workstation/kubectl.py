@@ -1,6 +1,8 @@
-"""Asks the API server through kubectl, as the person has it: kubeconfig, proxies, exec plugins and impersonation all count.
+"""Asks the API server through kubectl, as the person has it: kubeconfig, proxies, exec plugins and
+impersonation all count.
 
-Python's clients for Kubernetes ignore some of these in silence, and take four times as long to start.
+Python's clients for Kubernetes ignore some of these in silence, and take four times as long to
+start.
 """
 
 import io
@@ -28,7 +30,9 @@ _AT_ONCE: Final = 16  # processes: a file may name hundreds of objects
 
 
 class KubectlError(CountersignError):
-    """kubectl failed. `answer` is what it printed; `str()` is that, or a remedy where we know one."""
+    """kubectl failed. `answer` is what it printed; `str()` is that, or a remedy where we know
+    one.
+    """
 
     def __init__(self, sentence: str, answer: str = "") -> None:
         super().__init__(sentence)
@@ -48,12 +52,18 @@ class KubectlError(CountersignError):
 
     @property
     def not_permitted(self) -> bool:
-        """RBAC has refused it, not a policy or a webhook. `kubectl create token` says so without the words `(Forbidden)`."""
+        """RBAC has refused it, not a policy or a webhook.
+
+        `kubectl create token` says so without the words `(Forbidden)`.
+        """
         return '" cannot ' in self.answer and (self.forbidden or " is forbidden: " in self.answer)
 
     @property
     def may_pass(self) -> bool:
-        """Whether the same call may succeed later, as after an outage. Otherwise somebody has to mend something."""
+        """Whether the same call may succeed later, as after an outage.
+
+        Otherwise somebody has to mend something.
+        """
         return bool(self.answer) and not (self.forbidden or self.not_found or _remedy(self.answer))
 
 
@@ -64,10 +74,14 @@ class Cluster(Protocol):
         """What `kubectl ARGUMENTS -o json` prints, parsed."""
 
     def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        """`kubectl VERB -f - ARGUMENTS -o json` with `document` as its input: create, apply or patch. Returns what the API server stored."""
+        """`kubectl VERB -f - ARGUMENTS -o json` with `document` as its input: create, apply or
+        patch. Returns what the API server stored.
+        """
 
     def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
-        """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the document nor the answer."""
+        """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the
+        document nor the answer.
+        """
 
     def text(self, *arguments: str) -> str:
         """What `kubectl ARGUMENTS` prints."""
@@ -79,7 +93,10 @@ class Cluster(Protocol):
         """The files that kubectl merges, those that count most first. Some may not exist."""
 
     def logged_in_by(self, kubeconfig: str, left_out: Collection[str] = ()) -> "Cluster":
-        """Uses only the credentials in this file. Keeps kubectl's other settings, and leaves out these variables."""
+        """Uses only the credentials in this file.
+
+        Keeps kubectl's other settings, and leaves out these variables.
+        """
 
     def unattended(self) -> "Cluster":
         """The same, while another program has the keyboard."""
@@ -88,7 +105,8 @@ class Cluster(Protocol):
 class Kubectl:
     """The `Cluster` port. `flags` are kubectl's own (--context NAME), given with each call.
 
-    `defaults`: whether the person's own defaults for kubectl's commands count. They could make a deletion wait for an answer.
+    `defaults`: whether the person's own defaults for kubectl's commands count. They could make a
+    deletion wait for an answer.
     """
 
     def __init__(self, flags: Sequence[str] = (), *, defaults: bool = False, keyboard: bool = True, left_out: Collection[str] = ()) -> None:
@@ -131,14 +149,21 @@ class Kubectl:
         return Kubectl(self.flags, keyboard=False)
 
     def command(self, *arguments: str) -> list[str]:
-        """The command line, for callers that start kubectl themselves. Raises KubectlError if there is no kubectl."""
+        """The command line, for callers that start kubectl themselves.
+
+        Raises KubectlError if there is no kubectl.
+        """
         program = shutil.which("kubectl")
         if program is None:
             raise KubectlError("There is no kubectl in the PATH. Install it: https://kubernetes.io/docs/tasks/tools/")
-        return [program, *self.flags, *arguments]  # of two flags the later one counts, so a command can set its own
+        # Of two flags the later one counts, so a command can set its own.
+        return [program, *self.flags, *arguments]
 
     def _done(self, arguments: Sequence[str], document: str = "", *, shown: bool = False) -> tuple[str, str]:
-        """What kubectl prints, unless that is `shown`, and those of its messages on stderr that the person has not seen. Several calls may run at once; the others wait until the first has logged in."""
+        """What kubectl prints, unless that is `shown`, and those of its messages on stderr that the
+        person has not seen. Several calls may run at once; the others wait until the first has
+        logged in.
+        """
         if arguments[0] != "config":  # which asks no API server
             with self._first:
                 if self._refused:
@@ -149,13 +174,17 @@ class Kubectl:
                         return self._run(arguments, document, shown=shown)
                     except KubectlError as error:
                         if self._keyboard and "from server" not in error.answer:
-                            self._refused = error  # without a keyboard, it asks nobody anything, and may work later
+                            # Without a keyboard, it asks nobody anything, and may work later.
+                            self._refused = error
                         raise
                 self._began = True
         return self._run(arguments, document, shown=shown)
 
     def _has_login_program(self) -> bool:
-        """Whether a kubeconfig names a login program, for any cluster. To know it for this cluster only, we would have to run kubectl."""
+        """Whether a kubeconfig names a login program, for any cluster.
+
+        To know it for this cluster only, we would have to run kubectl.
+        """
         return any(re.search(rb"\bexec\b", _content(file)) for file in self.kubeconfigs())
 
     def _run(self, arguments: Sequence[str], document: str, *, shown: bool) -> tuple[str, str]:
@@ -177,7 +206,8 @@ class Kubectl:
                 answer = printed.whole()
             except SystemExit:  # a signal ends us
                 kubectl.terminate()
-                kubectl.stdout = kubectl.stderr = None  # closing them would wait for a login program that has them, too
+                # Closing them would wait for a login program that has them, too.
+                kubectl.stdout = kubectl.stderr = None
                 raise
         if kubectl.returncode != 0:
             raise _error(said.whole().strip())
@@ -205,7 +235,10 @@ class _Reader(Thread):
         return self._read.decode("utf-8", "replace")
 
     def show_questions(self) -> None:
-        """Show what the program prints while it waits for the person, such as the code of a login. Its last output is an error, which the caller handles."""
+        """Show what the program prints while it waits for the person, such as the code of a login.
+
+        Its last output is an error, which the caller handles.
+        """
         waiting = ""
         while self.is_alive():
             self.join(_PATIENCE)
@@ -221,9 +254,12 @@ def _show_warnings(said: str) -> None:
 
 
 def without_defaults(environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Turn off the person's own defaults for kubectl's commands. With them, `get` could watch, and `delete` could wait for an answer.
+    """Turn off the person's own defaults for kubectl's commands.
 
-    The same file can forbid login programs. Then it stays on, since a stranger's kubeconfig may name any program.
+    With them, `get` could watch, and `delete` could wait for an answer.
+
+    The same file can forbid login programs. Then it stays on, since a stranger's kubeconfig may
+    name any program.
     """
     file = environment.get("KUBERC") or os.path.expanduser("~/.kube/kuberc")  # noqa: PTH111  # pathlib takes 10 ms to load
     return environment if b"credentialPlugin" in _content(file) else {**environment, "KUBERC": "off"}
@@ -248,7 +284,10 @@ def list_if_allowed(cluster: Cluster, resource: str, *flags: str) -> Sequence[An
 
 
 def at_once(*calls: Callable[[], Any]) -> list[Any]:
-    """The results of several calls, which run at the same time, each with its own kubectl. Raises the error of the first call that failed."""
+    """The results of several calls, which run at the same time, each with its own kubectl.
+
+    Raises the error of the first call that failed.
+    """
     from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  # most commands make one call, and start faster without
 
     with ThreadPoolExecutor(min(len(calls), _AT_ONCE)) as pool:

@@ -1,4 +1,7 @@
-"""Writes objects as YAML, in the form that people write by hand. A YAML library would be one more package for this."""
+"""Writes objects as YAML, in the form that people write by hand.
+
+A YAML library would be one more package for this.
+"""
 
 import json
 import re
@@ -8,7 +11,8 @@ from typing import Any, Final
 from countersign.kube.document import JsonObject
 
 _PLAIN: Final = re.compile(r"[A-Za-z][-\w.@+=/]*([ :][-\w.@+=/]+)*", re.ASCII)
-_OTHER_THAN_TEXT: Final = frozenset({"true", "false", "yes", "no", "on", "off", "y", "n", "null"})  # YAML 1.1 and 1.2 read these otherwise
+# YAML 1.1 and 1.2 read these otherwise.
+_OTHER_THAN_TEXT: Final = frozenset({"true", "false", "yes", "no", "on", "off", "y", "n", "null"})
 
 
 def to_yaml(documents: Iterable[JsonObject]) -> str:

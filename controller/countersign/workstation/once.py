@@ -1,4 +1,7 @@
-"""Lets one of several processes on this machine do a job. An agent's tool may start a command again while the first still runs."""
+"""Lets one of several processes on this machine do a job.
+
+An agent's tool may start a command again while the first still runs.
+"""
 
 import hashlib
 import json
@@ -12,7 +15,10 @@ _PAUSE: Final = 0.5
 
 
 def once(job: Sequence[str], work: Callable[[], int], say: Callable[[str], None]) -> int:
-    """The exit status of `work`, here or in the process that was at it already. If that one is killed, this one takes over."""
+    """The exit status of `work`, here or in the process that was at it already.
+
+    If that one is killed, this one takes over.
+    """
     try:
         folder = Path.home() / ".kube" / "cache" / "countersign"
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)

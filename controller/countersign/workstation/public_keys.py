@@ -1,4 +1,6 @@
-"""The public keys of a person, from a file or from the page that GitHub, GitLab and other forges serve."""
+"""The public keys of a person, from a file or from the page that GitHub, GitLab and other forges
+serve.
+"""
 
 import os.path
 import re
@@ -44,7 +46,10 @@ class FoundKeys:
 
 
 class Expiry(NamedTuple):
-    """Until when keys are registered, as `notAfter`; "" is for good. Passkeys always expire (decision/page.py)."""
+    """Until when keys are registered, as `notAfter`; "" is for good.
+
+    Passkeys always expire (decision/page.py).
+    """
 
     keys: str
     passkeys: str
@@ -57,7 +62,10 @@ class Expiry(NamedTuple):
 
 
 def keys_at(source: str) -> FoundKeys:
-    """Read a file, a URL that begins with https://, or a key itself. Each key comes with its comment. Raises CountersignError."""
+    """Read a file, a URL that begins with https://, or a key itself.
+
+    Each key comes with its comment. Raises CountersignError.
+    """
     found: dict[bytes, FoundKey] = {}
     refused = []
     for line in _lines(source):

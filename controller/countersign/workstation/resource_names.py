@@ -1,4 +1,6 @@
-"""Names of objects for people and agents: Kubernetes takes only small Latin letters, digits, `-` and `.` there."""
+"""Names of objects for people and agents: Kubernetes takes only small Latin letters, digits, `-`
+and `.` there.
+"""
 
 import re
 from typing import Final
@@ -7,7 +9,8 @@ from countersign.kube.errors import CountersignError
 from countersign.resources.usernames import folded
 
 _LABEL: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-_SUBDOMAIN: Final = re.compile(rf"{_LABEL}([.]{_LABEL})*", re.ASCII)  # RFC 1123, as the API server checks it
+# RFC 1123, as the API server checks it.
+_SUBDOMAIN: Final = re.compile(rf"{_LABEL}([.]{_LABEL})*", re.ASCII)
 _LONGEST: Final = 253
 _READABLE: Final = 40  # characters of a name that cannot stay whole
 _REALM: Final = re.compile(r"[:/\\#|]+")
@@ -33,7 +36,9 @@ def namespace_name(name: str) -> str:
 
 
 def _resource_name(wanted: str, whole: str, kind: str) -> str:
-    """`wanted` if Kubernetes accepts it. Otherwise its accepted characters and a digest of the whole, so that two names never become one.
+    """`wanted` if Kubernetes accepts it.
+
+    Otherwise its accepted characters and a digest of the whole, so that two names never become one.
 
     Raises CountersignError for an empty name.
     """

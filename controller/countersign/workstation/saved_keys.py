@@ -1,4 +1,6 @@
-"""Public keys as people save them: with PowerShell's encodings, or with PuTTY, which writes RFC 4716."""
+"""Public keys as people save them: with PowerShell's encodings, or with PuTTY, which writes RFC
+4716.
+"""
 
 import re
 from typing import Final

@@ -1,4 +1,7 @@
-"""Warns if an agent's sponsor is no Reviewer. If the name is misspelt, the real sponsor could sign for their own agent."""
+"""Warns if an agent's sponsor is no Reviewer.
+
+If the name is misspelt, the real sponsor could sign for their own agent.
+"""
 
 from collections.abc import Sequence
 from difflib import get_close_matches

@@ -13,10 +13,16 @@ from countersign.reviewing.printable import printable
 from countersign.workstation.saved_keys import MOST_BYTES, key_lines
 
 _KEYS_THEMSELVES: Final = ("key::", "ssh-", "sk-", "ecdsa-")
-"""Git's setting may hold a key instead of the name of a file. Then ssh-agent has the private half."""
+"""Git's setting may hold a key instead of the name of a file.
+
+Then ssh-agent has the private half.
+"""
 
 _HOSTS: Final = ("github.com", "localhost")
-"""ssh's configuration depends on the host. People set up their agent for all hosts, or for the forge that has their key."""
+"""ssh's configuration depends on the host.
+
+People set up their agent for all hosts, or for the forge that has their key.
+"""
 
 _USUAL_AGENT: Final = "SSH_AUTH_SOCK"
 """In ssh's configuration, this word stands for the agent in the variable of the same name."""
@@ -25,7 +31,9 @@ _SECONDS: Final = 5.0
 
 
 class OwnKey(NamedTuple):  # dataclasses would take 20 ms to load
-    """`line` is the public key as in a .pub file, `file` the private half on this disk, `agent` the address of an ssh-agent that has it."""
+    """`line` is the public key as in a .pub file, `file` the private half on this disk, `agent` the
+    address of an ssh-agent that has it.
+    """
 
     line: str
     file: Path | None = None
@@ -58,7 +66,9 @@ def data_of(line: str) -> str:
 
 
 def own_keys() -> OwnKeys:
-    """The person's keys: those that ssh or git would use, those in ~/.ssh, and those that only an ssh-agent has."""
+    """The person's keys: those that ssh or git would use, those in ~/.ssh, and those that only an
+    ssh-agent has.
+    """
     settings = _ssh_settings()
     keys: dict[str, OwnKey] = {}
     unread = []
@@ -96,7 +106,10 @@ def _ssh_settings() -> list[tuple[str, str]]:
 
 
 def _configuration() -> Sequence[str]:
-    """The ssh programs use the account's home folder. If HOME is another one, these flags tell them."""
+    """The ssh programs use the account's home folder.
+
+    If HOME is another one, these flags tell them.
+    """
     try:
         import pwd  # noqa: PLC0415  # Windows has none, and no such difference
 
@@ -139,7 +152,9 @@ def _key_in(file: Path) -> OwnKey:
         lines = key_lines(_content(public))
     except OSError as error:
         fault = error.strerror or str(error)
-    if private and not lines:  # most private keys tell the public half without their passphrase, and `-P` keeps ssh-keygen from asking
+    # Most private keys tell the public half without their passphrase, and `-P` keeps ssh-keygen
+    # from asking.
+    if private and not lines:
         lines = key_lines(_answer("ssh-keygen", "-e", "-P", "", "-f", str(private)).encode())
     if not lines:
         remedy = f" This writes it: ssh-keygen -y -f {file} > {public}" if private else ""
@@ -163,9 +178,11 @@ def _is_file(path: Path) -> bool:
 
 
 def sign(statement: str, namespace: str, key: OwnKey) -> str:
-    """An armored SSHSIG. ssh-keygen itself asks for a passphrase or a PIN, and says what went wrong. Raises CountersignError.
+    """An armored SSHSIG. ssh-keygen itself asks for a passphrase or a PIN, and says what went
+    wrong. Raises CountersignError.
 
-    ssh-keygen signs a file here. With the statement as its input, it could not ask for a passphrase if DISPLAY is set.
+    ssh-keygen signs a file here. With the statement as its input, it could not ask for a passphrase
+    if DISPLAY is set.
     """
     from tempfile import TemporaryDirectory  # noqa: PLC0415  # it takes long to load, and people first read what they sign
 
@@ -198,7 +215,8 @@ def _signed_in(folder: Path, program: str, statement: str, namespace: str, key: 
     ways = []
     if key.agent:
         ways.append((public, key.agent))
-    if key.file:  # while an agent has the key, ssh-keygen looks at no file, even if that agent refuses
+    # While an agent has the key, ssh-keygen looks at no file, even if that agent refuses.
+    if key.file:
         ways.append((key.file, f"{folder}/none"))
     for half, agent in ways:
         if key.agent and half == key.file:
@@ -216,7 +234,10 @@ def _signed_in(folder: Path, program: str, statement: str, namespace: str, key: 
 
 
 def _reaching(agent: str) -> Mapping[str, str]:
-    """The environment in which the ssh programs use this agent. Its address may be in a variable, as ssh_config(5) says."""
+    """The environment in which the ssh programs use this agent.
+
+    Its address may be in a variable, as ssh_config(5) says.
+    """
     if agent == _USUAL_AGENT:
         return os.environ
     return {**os.environ, "SSH_AUTH_SOCK": os.environ.get(agent[1:], "") if agent.startswith("$") else agent}

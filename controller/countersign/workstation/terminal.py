@@ -1,4 +1,7 @@
-"""Shows text to a person, and asks questions. Text from strangers, such as an agent's reason, cannot colour, hide or overwrite other text."""
+"""Shows text to a person, and asks questions.
+
+Text from strangers, such as an agent's reason, cannot colour, hide or overwrite other text.
+"""
 
 import io
 import os
@@ -57,7 +60,8 @@ def write_document(text: str) -> None:
 def complain(error: CountersignError) -> None:
     """Print an error to stderr. It may contain text from a stranger's webhook or policy."""
     sys.stdout.flush()  # or it would overtake what was printed before
-    sys.stderr.write(f"error: {printable(str(error).removeprefix('error: '))}\n")  # kubectl's errors may begin with it
+    # kubectl's errors may begin with it.
+    sys.stderr.write(f"error: {printable(str(error).removeprefix('error: '))}\n")
 
 
 class Terminal:
@@ -86,7 +90,11 @@ class Terminal:
             self._out.write("   ".join(cells).rstrip() + "\n")
 
     def facts(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
-        """Print rows with a title and lines. Long lines are wrapped inside their column, so that text from strangers cannot look like one of our rows."""
+        """Print rows with a title and lines.
+
+        Long lines are wrapped inside their column, so that text from strangers cannot look like one
+        of our rows.
+        """
         given = [(title, lines) for title, lines in rows if lines]
         indent = max((len(title) for title, _ in given), default=0) + 3
         for title, lines in given:
@@ -108,7 +116,10 @@ class Terminal:
             self._out.write("\x1b[H\x1b[2J")
 
     def ask(self, question: str) -> str:
-        """What a person types, without white space around it. Raises NoTerminalError if nobody can answer."""
+        """What a person types, without white space around it.
+
+        Raises NoTerminalError if nobody can answer.
+        """
         if not (self._typed.isatty() and self._out.isatty()):
             raise NoTerminalError("This needs a terminal, since a person has to answer. Run it in one.")
         self._out.write(self._shown(question))
@@ -125,7 +136,10 @@ class Terminal:
 
 
 def _lenient(stream: TextIO) -> TextIO:
-    """Replace characters that the code page lacks by question marks. Otherwise Python would end the program, for example on Windows with a pipe."""
+    """Replace characters that the code page lacks by question marks.
+
+    Otherwise Python would end the program, for example on Windows with a pipe.
+    """
     if isinstance(stream, io.TextIOWrapper) and stream.errors != "replace":
         stream.reconfigure(errors="replace")
     return stream

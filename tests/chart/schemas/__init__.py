@@ -25,7 +25,9 @@ def _read(file: Path) -> Json:
 
 @cache
 def _definitions(version: str) -> Json:
-    """All of a version: the oldest one's, and what each one since has changed (null: taken away)."""
+    """All of a version: the oldest one's, and what each one since has changed (null: taken
+    away).
+    """
     found = dict(_read(EXTENSIONS)["definitions"])
     for each in VERSIONS[: VERSIONS.index(version) + 1]:
         found |= _read(FOLDER / f"{each}.json")["definitions"]
@@ -41,7 +43,9 @@ def _validator(version: str, kind: str) -> Draft7Validator | None:
 
 
 def faults(version: str, document: Json, custom: Json | None = None) -> list[str]:
-    """What that version's API server would not take of it, as PATH: REASON. `custom` are schemas of kinds by GROUP/VERSION/KIND."""
+    """What that version's API server would not take of it, as PATH: REASON. `custom` are schemas of
+    kinds by GROUP/VERSION/KIND.
+    """
     kind = f"{document['apiVersion']}/{document['kind']}"
     validator = Draft7Validator(custom[kind]) if custom and kind in custom else _validator(version, kind)
     name = f"{document['kind']} {document['metadata']['name']}"

@@ -1,6 +1,8 @@
-"""What strangers send us, read: one function per reader, `one(data)`, which raises `Finding` (or anything else) where it does what it must not.
+"""What strangers send us, read: one function per reader, `one(data)`, which raises `Finding` (or
+anything else) where it does what it must not.
 
-The fuzzer calls it with bytes of its own making, `tests/fuzz/test_corpus.py` with those that are kept in `tests/fuzz/corpus`.
+The fuzzer calls it with bytes of its own making, `tests/fuzz/test_corpus.py` with those that are
+kept in `tests/fuzz/corpus`.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,4 +1,6 @@
-"""`python -m tests.fuzz.readers TARGET [libFuzzer's arguments]`: atheris over one reader, with the package's branches counted."""
+"""`python -m tests.fuzz.readers TARGET [libFuzzer's arguments]`: atheris over one reader, with the
+package's branches counted.
+"""
 
 import sys
 from importlib import import_module

@@ -1,4 +1,7 @@
-"""A SubjectAccessReview, read, judged and answered. No answer allows anything, and an agent's impersonation is always denied."""
+"""A SubjectAccessReview, read, judged and answered.
+
+No answer allows anything, and an agent's impersonation is always denied.
+"""
 
 import json
 from typing import Final

@@ -1,7 +1,8 @@
 """An AdmissionReview, read, judged by the real service over a world in memory, and answered.
 
-In this world everything is protected from everybody but the cluster's own controllers, nothing is signed for, and one Approval could be
-created. So there is hardly anything to allow, and `_may` names it, from the JSON as Python reads it.
+In this world everything is protected from everybody but the cluster's own controllers, nothing is
+signed for, and one Approval could be created. So there is hardly anything to allow, and `_may`
+names it, from the JSON as Python reads it.
 """
 
 import copy
@@ -81,7 +82,8 @@ def _may(asked: Mapping[str, Any], answer: Answer) -> bool:
     operation, username = asked["operation"], asked["userInfo"]["username"]
     if asked.get("subResource"):
         enters = kind == ("", "pods") and asked["subResource"] in ("attach", "exec")
-        return enters and answer.reason is Reason.NOT_GUARDED  # here is no pod, so the API server refuses it
+        # Here is no pod, so the API server refuses it.
+        return enters and answer.reason is Reason.NOT_GUARDED
     old, new = asked.get("oldObject") or {}, asked.get("object") or {}
     if kind == ("", "namespaces") and operation == "UPDATE":
         before, after = _labels(old), _labels(new)
@@ -102,7 +104,8 @@ def _may(asked: Mapping[str, Any], answer: Answer) -> bool:
         return bool(Oracle(STORY.world).grounds(_plain(asked), STORY.world.now))
     name = asked.get("name") or _member(old, "metadata", "name")
     home = asked.get("namespace") if kind[1] != "namespaces" else name
-    # Of updates we are sent those after which a controller deletes the object: judged like its deletion.
+    # Of updates we are sent those after which a controller deletes the object: judged like its
+    # deletion.
     return operation in ("DELETE", "UPDATE") and (username in BUILTIN or home == "kube-system" or kind not in _GUARDED)
 
 

@@ -8,7 +8,9 @@ from countersign.workstation.autorun import coverage, places
 
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
-    """Nothing of the machine that runs the tests: no home, no variable, no tool, no company's settings."""
+    """Nothing of the machine that runs the tests: no home, no variable, no tool, no company's
+    settings.
+    """
     for name in [name for name in os.environ if not name.startswith("PYTEST")]:
         monkeypatch.delenv(name)
     folder = tmp_path / "Zoë's home"

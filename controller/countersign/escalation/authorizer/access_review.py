@@ -1,7 +1,8 @@
 """SubjectAccessReview v1 ⇄ domain: what the API server asks an authorizer.
 
-As in http/admission_review.py, identity fields have no defaults. A review that we cannot read is an error, not a denial. The API server then
-does what its `failurePolicy` says (Deny), but only for requests that our match conditions select.
+As in http/admission_review.py, identity fields have no defaults. A review that we cannot read is an
+error, not a denial. The API server then does what its `failurePolicy` says (Deny), but only for
+requests that our match conditions select.
 """
 
 from typing import Annotated, Final

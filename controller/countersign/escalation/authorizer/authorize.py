@@ -1,4 +1,6 @@
-"""One authorization review, from question to opinion: a denial, or no opinion. On an error the API server denies.
+"""One authorization review, from question to opinion: a denial, or no opinion.
+
+On an error the API server denies.
 
 1. who asks   2. the rule   3. record a denial   4. answer
 """
@@ -36,10 +38,12 @@ class Authorizing:
         self._our_namespace = our_namespace
 
     def authorize(self, user: UserInfo, access: Access) -> Opinion:
-        """The operator asks too, for an agent's posture. It gets the same answer, but the log records only what agents try.
+        """The operator asks too, for an agent's posture.
 
-        An agent cannot pretend to be the operator: `extra` comes from the authenticator. Raises UnableError if the cluster is not known yet, or
-        if a denial cannot be recorded.
+        It gets the same answer, but the log records only what agents try.
+
+        An agent cannot pretend to be the operator: `extra` comes from the authenticator. Raises
+        UnableError if the cluster is not known yet, or if a denial cannot be recorded.
         """
         who = self._state.snapshot().directory.identify(user)  # 1
         opinion = authorize(access, who, self._our_namespace)  # 2
@@ -59,7 +63,10 @@ class Authorizing:
 
 
 def _denial(user: UserInfo, who: Agent, access: Access, opinion: Deny, *, now: datetime) -> dict[str, object]:
-    """The record of a denial. The API server also asks if somebody only wants to know (`kubectl auth can-i`)."""
+    """The record of a denial.
+
+    The API server also asks if somebody only wants to know (`kubectl auth can-i`).
+    """
     return {
         "time": rfc3339(now),
         "user": shortened(user.username),

@@ -1,7 +1,9 @@
-"""The two files that make an API server ask us: its AuthorizationConfiguration and the kubeconfig for our webhook (docs/authorizer.md).
+"""The two files that make an API server ask us: its AuthorizationConfiguration and the kubeconfig
+for our webhook (docs/authorizer.md).
 
-We write them as text, since people read them. Their strings are JSON, which YAML accepts. They contain no secrets. They only use fields that every
-Kubernetes with `apiserver.config.k8s.io/v1` knows (from 1.32 on), since an API server does not start with an unknown field.
+We write them as text, since people read them. Their strings are JSON, which YAML accepts. They
+contain no secrets. They only use fields that every Kubernetes with `apiserver.config.k8s.io/v1`
+knows (from 1.32 on), since an API server does not start with an unknown field.
 """
 
 import hashlib
@@ -23,19 +25,28 @@ KUBECONFIG_FILE: Final = "kubeconfig"
 _NAME: Final = "countersign"
 _TIMEOUT: Final = "3s"
 _REMEMBERED: Final = "1s"
-"""How long the API server reuses an answer. This is short, so that the log has each attempt. A flood of the same request still causes only one call a second."""
+"""How long the API server reuses an answer.
+
+This is short, so that the log has each attempt. A flood of the same request still causes only one
+call a second.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where the API server finds /authorize. `server_name` is the name in the certificate, if it is not the host."""
+    """Where the API server finds /authorize.
+
+    `server_name` is the name in the certificate, if it is not the host.
+    """
 
     url: str
     server_name: str = ""
 
     @classmethod
     def of_service(cls, cluster_ip: str, namespace: str) -> "Endpoint":
-        """The endpoint at the address of the Service, since hosts of the control plane cannot resolve names of the cluster."""
+        """The endpoint at the address of the Service, since hosts of the control plane cannot
+        resolve names of the cluster.
+        """
         host = f"[{cluster_ip}]" if ":" in cluster_ip else cluster_ip
         return cls(f"https://{host}/authorize", f"countersign-webhook.{namespace}.svc")
 
@@ -49,7 +60,8 @@ class Endpoint:
 class AuthorizerSite:
     """`folder` is where the files lie on the API server's host; `ca_bundle` is PEM.
 
-    `shows_certificate`: whether the API server has to show a client certificate, which then lies in the folder too.
+    `shows_certificate`: whether the API server has to show a client certificate, which then lies in
+    the folder too.
     """
 
     namespace: str
@@ -87,7 +99,9 @@ def _kubeconfig(site: AuthorizerSite) -> str:
 
 
 def _configuration(site: AuthorizerSite, shards: Sequence[Shard], kubeconfig: str) -> str:
-    """The authorizer Node comes first, as with kubeadm, since it answers the kubelets' many requests. Ours come before RBAC, with one entry for each shard."""
+    """The authorizer Node comes first, as with kubeadm, since it answers the kubelets' many
+    requests. Ours come before RBAC, with one entry for each shard.
+    """
     digest = hashlib.sha256(kubeconfig.encode()).hexdigest()
     webhooks = "".join(_webhook(site, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest) for index, shard in enumerate(shards))
     return (
@@ -102,7 +116,11 @@ def _configuration(site: AuthorizerSite, shards: Sequence[Shard], kubeconfig: st
 
 
 def _webhook(site: AuthorizerSite, name: str, shard: Shard, digest: str) -> str:
-    """The last condition is always true. It contains the digest of the kubeconfig, since the API server only reads that file again if this one changes (reload.go)."""
+    """The last condition is always true.
+
+    It contains the digest of the kubeconfig, since the API server only reads that file again if
+    this one changes (reload.go).
+    """
     conditions = (match_condition(site.namespace), shard.matches, f'{literal(digest)} != ""')
     return (
         f"- type: Webhook\n"

@@ -1,7 +1,9 @@
-"""POST /authorize: the API server posts SubjectAccessReviews, and gets denials or no opinion (docs/authorizer.md).
+"""POST /authorize: the API server posts SubjectAccessReviews, and gets denials or no opinion
+(docs/authorizer.md).
 
-If the service has no answer, we return an HTTP error, and the API server denies the access (`failurePolicy: Deny`). We never return a 500, since the
-API server would then send the request five times in four seconds (apiserver pkg/util/webhook, DefaultShouldRetry).
+If the service has no answer, we return an HTTP error, and the API server denies the access
+(`failurePolicy: Deny`). We never return a 500, since the API server would then send the request
+five times in four seconds (apiserver pkg/util/webhook, DefaultShouldRetry).
 """
 
 import logging

@@ -1,6 +1,8 @@
-"""Keeps the ConfigMap with the API server's files up to date with the identities (docs/authorizer.md).
+"""Keeps the ConfigMap with the API server's files up to date with the identities
+(docs/authorizer.md).
 
-The chart creates the ConfigMap empty, so that uninstalling removes it. Agents may not write in our namespace.
+The chart creates the ConfigMap empty, so that uninstalling removes it. Agents may not write in our
+namespace.
 """
 
 import logging
@@ -20,7 +22,9 @@ _log = logging.getLogger(__name__)
 
 
 class ConfigMapFiles:
-    """`webhook_url` is "" if the API server calls the Service; `shows_certificate` as in `AuthorizerSite`."""
+    """`webhook_url` is "" if the API server calls the Service; `shows_certificate` as in
+    `AuthorizerSite`.
+    """
 
     def __init__(self, api: Api, clock: Clock, *, namespace: str, webhook_url: str, folder: str, shows_certificate: bool = False) -> None:
         self._api = api

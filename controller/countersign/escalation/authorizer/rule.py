@@ -1,11 +1,13 @@
 """Denies agents some accesses that admission never sees, and that ordinary work does not need.
 
-Admission does not see reads, impersonation, writes to policies and webhook configurations, and direct calls to a kubelet. The API server asks its
-authorizers about all of these. Ours denies an access, or has no opinion. It never allows one: RBAC still decides.
+Admission does not see reads, impersonation, writes to policies and webhook configurations, and
+direct calls to a kubelet. The API server asks its authorizers about all of these. Ours denies an
+access, or has no opinion. It never allows one: RBAC still decides.
 
-This module has the rule in two languages, both made from the rows of `BYPASSES`. The CEL is a match condition: the API server only asks us about
-accesses that it matches. The Python code finds the row again, since refusal, log and metric name it. It also helps if a host still has an old file
-with old conditions: an access that we no longer deny must pass there too.
+This module has the rule in two languages, both made from the rows of `BYPASSES`. The CEL is a match
+condition: the API server only asks us about accesses that it matches. The Python code finds the row
+again, since refusal, log and metric name it. It also helps if a host still has an old file with old
+conditions: an access that we no longer deny must pass there too.
 """
 
 from dataclasses import dataclass
@@ -19,7 +21,10 @@ from countersign.kube.cel import every, literal, literals, negated, some
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """An access to a resource, as in a SubjectAccessReview. Selectors do not count: if listing all namespaces is denied, listing with a selector is too."""
+    """An access to a resource, as in a SubjectAccessReview.
+
+    Selectors do not count: if listing all namespaces is denied, listing with a selector is too.
+    """
 
     verb: str
     group: str = ""
@@ -76,7 +81,9 @@ def match_condition(our_namespace: str) -> str:
 
 
 def _denies_in_cel(denied: Denied, our_namespace: str) -> str:
-    """The API server evaluates this for every request, so the condition that is most often false comes first."""
+    """The API server evaluates this for every request, so the condition that is most often false
+    comes first.
+    """
     verb, group, namespace = (f"request.resourceAttributes.{name}" for name in ("verb", "group", "namespace"))
     return every(
         *([f"{group} in {literals(denied.groups)}"] if denied.groups else []),

@@ -22,7 +22,9 @@ _ANYBODY: Final = UserInfo("system:anonymous", groups=frozenset({"system:unauthe
 
 @dataclass(frozen=True, slots=True)
 class PostureTerms:
-    """What the posture depends on besides rights. `enforced`: whether any environment is in Enforce mode.
+    """What the posture depends on besides rights.
+
+    `enforced`: whether any environment is in Enforce mode.
 
     `jailed`: the agents whose writes to admission policies the policy jail stops.
     """
@@ -48,7 +50,10 @@ class PostureTerms:
 
 @dataclass(frozen=True, slots=True)
 class OpenBypass:
-    """One open bypass. `by` is the binding, or empty if another authorizer allows it. `asks`: the question that decides it."""
+    """One open bypass. `by` is the binding, or empty if another authorizer allows it.
+
+    `asks`: the question that decides it.
+    """
 
     bypass: Bypass
     where: str
@@ -63,7 +68,10 @@ class OpenBypass:
 
 @dataclass(frozen=True, slots=True)
 class Posture:
-    """`open`: the gravest first. `borrowed`: the agent also has the rights of people, whose groups only their logins show."""
+    """`open`: the gravest first.
+
+    `borrowed`: the agent also has the rights of people, whose groups only their logins show.
+    """
 
     open: tuple[OpenBypass, ...]
     borrowed: bool = False
@@ -84,7 +92,9 @@ class Posture:
 
 
 def assess(identity: AgentIdentity, rbac: Rbac, terms: PostureTerms, answers: Mapping[RbacRequest, bool] | None = None) -> Posture:
-    """`answers`: what all authorizers of the API server said about this agent, if they were asked."""
+    """`answers`: what all authorizers of the API server said about this agent, if they were
+    asked.
+    """
     users = bearers(identity, rbac)
     grants = rbac.grants({user.username for user in users}, {group for user in users for group in user.groups})
     found = (
@@ -103,13 +113,18 @@ def _marks_people(subject: Subject) -> bool:
 
 
 def questions(posture: Posture) -> tuple[RbacRequest, ...]:
-    """Questions about an agent for the authorizers: do they refuse what RBAC allows, and do they allow more?"""
+    """Questions about an agent for the authorizers: do they refuse what RBAC allows, and do they
+    allow more?
+    """
     asks = [ask for opening in posture.open if opening.bypass.direct for ask in opening.asks]
     return tuple(dict.fromkeys([*asks, *(probe for bypass in BYPASSES if bypass.direct for probe in _probes(bypass))]))
 
 
 def bearers(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
-    """Usernames of this agent. For a glob or a whole namespace, those in bindings, or an example."""
+    """Usernames of this agent.
+
+    For a glob or a whole namespace, those in bindings, or an example.
+    """
     return (_ANYBODY, *(user for subject in identity.subjects for user in _bearers(subject, rbac)))
 
 
@@ -158,7 +173,9 @@ def _opening(
 
 
 def _probes(bypass: Bypass) -> Iterable[RbacRequest]:
-    """Rights that another authorizer than RBAC (a cloud's own) may grant: one question for each row of the table."""
+    """Rights that another authorizer than RBAC (a cloud's own) may grant: one question for each row
+    of the table.
+    """
     return (RbacRequest(right.verbs[0], right.group, right.resources[0]) for right in bypass.rights)
 
 
@@ -172,7 +189,9 @@ def _granted(right: Right, grants: Sequence[Grant]) -> Iterable[tuple[Reach, Rba
 
 
 def _is_harmless(reach: Reach, request: RbacRequest, identity: AgentIdentity, terms: PostureTerms) -> bool:
-    """Whether the right helps the agent nothing: it only leads to ServiceAccounts of this same agent, or to writes in our namespace, which guards refuse."""
+    """Whether the right helps the agent nothing: it only leads to ServiceAccounts of this same
+    agent, or to writes in our namespace, which guards refuse.
+    """
     if not reach.namespace:
         return False
     if reach.namespace == terms.our_namespace:
@@ -182,7 +201,9 @@ def _is_harmless(reach: Reach, request: RbacRequest, identity: AgentIdentity, te
 
 
 def _binds_only_reads(reach: Reach, request: RbacRequest, rbac: Rbac) -> bool:
-    """Whether the right is to bind certain ClusterRoles, such as `view`, that change nothing and open no bypass."""
+    """Whether the right is to bind certain ClusterRoles, such as `view`, that change nothing and
+    open no bypass.
+    """
     if request.verb != "bind" or request.resource != "clusterroles" or not reach.names:
         return False
     roles = [rbac.rules(RoleRef("", name)) for name in reach.names]
@@ -190,13 +211,17 @@ def _binds_only_reads(reach: Reach, request: RbacRequest, rbac: Rbac) -> bool:
 
 
 def _only_reads(rule: PolicyRule) -> bool:
-    """A kubelet runs commands for whoever may `get` its proxy, and a pod for whoever may `get` its exec: no subresource but logs, scales and status."""
+    """A kubelet runs commands for whoever may `get` its proxy, and a pod for whoever may `get` its
+    exec: no subresource but logs, scales and status.
+    """
     harmless = all(resource != ANY and resource.partition("/")[2] in _READABLE for resource in rule.resources)
     return harmless and rule.verbs <= set(READS) and "secrets" not in rule.resources
 
 
 def _is_agent(identity: AgentIdentity, namespace: str, name: str) -> bool:
-    """Whether an account is this agent; with the name "*", whether all accounts of the namespace are."""
+    """Whether an account is this agent; with the name "*", whether all accounts of the namespace
+    are.
+    """
     user = UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
     return any(matches(subject, user) for subject in identity.subjects)
 

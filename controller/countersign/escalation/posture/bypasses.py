@@ -1,9 +1,11 @@
 """The table of rights that let an agent bypass Countersign, the gravest first.
 
-These derive from it: the posture report (`assess`), the accounts that are stronger than agents (`strength`), the authorizer's rule
-(escalation/authorizer/rule.py), and the table in docs/posture.md. The chart's role for agents grants no direct bypass.
+These derive from it: the posture report (`assess`), the accounts that are stronger than agents
+(`strength`), the authorizer's rule (escalation/authorizer/rule.py), and the table in
+docs/posture.md. The chart's role for agents grants no direct bypass.
 
-Kubernetes' own list: https://kubernetes.io/docs/concepts/security/rbac-good-practices/. The verbs of impersonation: KEP-5284.
+Kubernetes' own list: https://kubernetes.io/docs/concepts/security/rbac-good-practices/. The verbs
+of impersonation: KEP-5284.
 """
 
 from dataclasses import dataclass
@@ -25,7 +27,10 @@ OURS: Final = "@ours"
 
 @dataclass(frozen=True, slots=True)
 class Right:
-    """Any of the verbs on any of the resources (`resource/subresource`; ANY: all of them). `namespaced`: a RoleBinding can grant it."""
+    """Any of the verbs on any of the resources (`resource/subresource`; ANY: all of them).
+
+    `namespaced`: a RoleBinding can grant it.
+    """
 
     group: str
     resources: tuple[str, ...]
@@ -50,7 +55,10 @@ class Ground(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Denied:
-    """What the authorizer denies to agents. This is wider than the rights, so that it includes new kinds and verbs. An empty field matches everything.
+    """What the authorizer denies to agents.
+
+    This is wider than the rights, so that it includes new kinds and verbs. An empty field matches
+    everything.
 
     `verbs`: prefixes of verbs. `free`: verbs that are not denied.
     """
@@ -75,10 +83,14 @@ class Refused(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Bypass:
-    """A way around Countersign. `lets` completes "it may …". `direct`: the agent needs only the API server for it, so Countersign does not hold this agent.
+    """A way around Countersign.
+
+    `lets` completes "it may …". `direct`: the agent needs only the API server for it, so
+    Countersign does not hold this agent.
 
     `also`: further rights for the same bypass, which few accounts have without `rights`.
-    `stronger`: an account with these rights is stronger than an agent. `leads`: only if the rights lead to another account that is stronger.
+    `stronger`: an account with these rights is stronger than an agent. `leads`: only if the rights
+    lead to another account that is stronger.
     """
 
     name: str

@@ -1,8 +1,9 @@
 """What RBAC allows: roles and bindings as the API server evaluates them.
 
-This follows k8s.io/kubernetes 1.36 pkg/registry/rbac/validation/rule.go (the subjects and rules of a binding) and
-pkg/apis/rbac/v1/evaluation_helpers.go (what a rule matches). An aggregated ClusterRole already has all its rules, since a controller copies them.
-Other authorizers (Node, webhooks, those of clouds) do not count here.
+This follows k8s.io/kubernetes 1.36 pkg/registry/rbac/validation/rule.go (the subjects and rules of
+a binding) and pkg/apis/rbac/v1/evaluation_helpers.go (what a rule matches). An aggregated
+ClusterRole already has all its rules, since a controller copies them. Other authorizers (Node,
+webhooks, those of clouds) do not count here.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -35,7 +36,10 @@ class RoleRef:
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """`namespace` is "" for a ClusterRoleBinding. `users` includes the usernames of ServiceAccounts."""
+    """`namespace` is "" for a ClusterRoleBinding.
+
+    `users` includes the usernames of ServiceAccounts.
+    """
 
     namespace: str
     name: str
@@ -50,7 +54,11 @@ class Binding:
 
 @dataclass(frozen=True, slots=True)
 class RbacRequest:
-    """One question to an authorizer. `resource` may be `resource/subresource`; `namespace` "" is the whole cluster, `name` "" any object."""
+    """One question to an authorizer.
+
+    `resource` may be `resource/subresource`; `namespace` "" is the whole cluster, `name` "" any
+    object.
+    """
 
     verb: str
     group: str
@@ -70,7 +78,9 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """Where one permission holds: in `namespace` ("" everywhere), for the objects `names` (empty: all), and by which binding."""
+    """Where one permission holds: in `namespace` ("" everywhere), for the objects `names` (empty:
+    all), and by which binding.
+    """
 
     namespace: str
     names: frozenset[str]
@@ -105,7 +115,10 @@ class Rbac:
         return self._roles.get(role, ())
 
     def grants(self, users: Iterable[str], groups: Iterable[str]) -> tuple[Grant, ...]:
-        """Everything that bindings grant to any of these users and groups. Each binding counts once."""
+        """Everything that bindings grant to any of these users and groups.
+
+        Each binding counts once.
+        """
         bindings = {id(binding): binding for binding in self._bindings(users, groups)}
         return tuple(Grant(binding.namespace, rule, binding) for binding in bindings.values() for rule in self._roles.get(binding.role, ()))
 
@@ -117,7 +130,9 @@ class Rbac:
 
 
 def reaches(grants: Iterable[Grant], verb: str, group: str, resource: str) -> tuple[Reach, ...]:
-    """Each place where the permission holds, even if only for some objects. A rule may name `resource/subresource` as `*/subresource`.
+    """Each place where the permission holds, even if only for some objects.
+
+    A rule may name `resource/subresource` as `*/subresource`.
 
     With ANY as group and resource: each place where it holds for some kind.
     """

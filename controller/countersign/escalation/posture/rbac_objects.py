@@ -1,6 +1,7 @@
 """Parses roles and bindings (rbac.authorization.k8s.io/v1), and keeps only what decisions need.
 
-Agents may write very large ones. A role that is too large counts as one that allows everything, and such a binding as one for everybody.
+Agents may write very large ones. A role that is too large counts as one that allows everything, and
+such a binding as one for everybody.
 """
 
 from collections.abc import Iterable, Sequence
@@ -39,10 +40,14 @@ def parse_role(document: JsonObject) -> tuple[RoleRef, tuple[PolicyRule, ...]]:
 
 
 def parse_binding(document: JsonObject) -> Binding:
-    """A RoleBinding or ClusterRoleBinding. A ServiceAccount without a namespace belongs to the namespace of the binding, if it has one."""
+    """A RoleBinding or ClusterRoleBinding.
+
+    A ServiceAccount without a namespace belongs to the namespace of the binding, if it has one.
+    """
     namespace = intern(text(document, "metadata", "namespace"))
     kind, name = text(document, "roleRef", "kind"), text(document, "roleRef", "name")
-    # A ClusterRoleBinding cannot grant a Role (rule.go, GetRoleReferenceRules), so its reference leads nowhere.
+    # A ClusterRoleBinding cannot grant a Role (rule.go, GetRoleReferenceRules), so its reference
+    # leads nowhere.
     role_namespace = {"ClusterRole": "", "Role": namespace or _NOWHERE}.get(kind, _NOWHERE)
     subjects = items(document, "subjects")
     if _are_too_large(text(subject, part) for subject in subjects for part in ("name", "namespace")):
@@ -73,7 +78,11 @@ def _users(subjects: Sequence[Any], namespace: str) -> list[str]:
 
 
 def _are_too_large(values: Iterable[str]) -> bool:
-    """Whether all values together are too long. Each counts one more than its length, since an object may have hundreds of thousands of empty values."""
+    """Whether all values together are too long.
+
+    Each counts one more than its length, since an object may have hundreds of thousands of empty
+    values.
+    """
     room = _LARGEST
     return any((room := room - 1 - len(value)) < 0 for value in values)
 

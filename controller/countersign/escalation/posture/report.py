@@ -1,7 +1,8 @@
-"""Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events (docs/posture.md).
+"""Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events
+(docs/posture.md).
 
-It runs after each change of roles, bindings or identities, and once a minute, since other authorizers do not announce
-changes.
+It runs after each change of roles, bindings or identities, and once a minute, since other
+authorizers do not announce changes.
 """
 
 import asyncio
@@ -30,7 +31,10 @@ APART: Final = 2.0  # seconds between a change and the round that assesses it
 _AT_ONCE: Final = 8
 _BEARERS: Final = 12
 _AGAIN: Final = 100
-"""Agents in a round about whom the authorizers are asked again, the longest ago first. So a thousand agents do not keep the API server busy."""
+"""Agents in a round about whom the authorizers are asked again, the longest ago first.
+
+So a thousand agents do not keep the API server busy.
+"""
 _LONGEST: Final = 1000
 _PLURAL: Final = "agentidentities"
 
@@ -55,7 +59,10 @@ class Authorizers(Protocol):
 
 class PostureMeter(Protocol):
     def postures(self, held: Mapping[str, bool]) -> None:
-        """Whether each agent is held. Agents that are missing here are gone, or their rights are unknown."""
+        """Whether each agent is held.
+
+        Agents that are missing here are gone, or their rights are unknown.
+        """
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,9 +76,12 @@ class Told:
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """The authorizers' answers about one agent. `by_rbac`: its posture by RBAC alone at that time. `at`: monotonic seconds.
+    """The authorizers' answers about one agent.
 
-    `twice`: whether they were asked a second time, since their answers directly after a change of RBAC may be old.
+    `by_rbac`: its posture by RBAC alone at that time. `at`: monotonic seconds.
+
+    `twice`: whether they were asked a second time, since their answers directly after a change of
+    RBAC may be old.
     """
 
     by_rbac: Posture
@@ -113,7 +123,9 @@ class Postures:
                 _log.exception("Computing the agents' posture failed")
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._woken.wait(), PERIOD - APART)
-            await asyncio.sleep(APART)  # people create an agent first and its rights afterwards: without them, it would look harmless
+            # People create an agent first and its rights afterwards: without them, it would look
+            # harmless.
+            await asyncio.sleep(APART)
 
     async def round(self) -> None:
         """Assesses every agent once. Raises CountersignError."""
@@ -193,7 +205,9 @@ class Postures:
         return answers
 
     async def _allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """Ask each question once in a round, since several agents have the same users, such as the anonymous one. Raises ApiError."""
+        """Ask each question once in a round, since several agents have the same users, such as the
+        anonymous one. Raises ApiError.
+        """
         key = (user.username, user.groups, str(user.extra), request)
         if key not in self._said:
             self._said[key] = await self._access.allowed(user, request)
@@ -216,7 +230,10 @@ class Postures:
         return True
 
     async def _tell_unknown(self, identities: Iterable[AgentIdentity]) -> None:
-        """Report that roles and bindings cannot be read. While they are still being listed, the previous findings stay."""
+        """Report that roles and bindings cannot be read.
+
+        While they are still being listed, the previous findings stay.
+        """
         if not self._rights.fault:
             return
         message = f"The operator cannot read roles and bindings, so it cannot tell which bypasses are open: {self._rights.fault}"

@@ -30,7 +30,10 @@ class RightsBook:
         return next((self._watches.faults[path] for path in _PATHS if path in self._watches.faults), "")
 
     def known(self) -> tuple[Mapping[RoleRef, Sequence[PolicyRule]], Sequence[Binding]] | None:
-        """Copies of all roles and bindings. None until all have been listed, or if the watches have been silent for too long."""
+        """Copies of all roles and bindings.
+
+        None until all have been listed, or if the watches have been silent for too long.
+        """
         try:
             self._watches.check(_PATHS)
         except UnableError:

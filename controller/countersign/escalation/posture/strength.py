@@ -1,7 +1,8 @@
-"""Finds ServiceAccounts that are stronger than agents: they may do what Countersign refuses agents, or take over such an account.
+"""Finds ServiceAccounts that are stronger than agents: they may do what Countersign refuses agents,
+or take over such an account.
 
-The guards keep agents away from these accounts: their workloads and tokens, the pods that they run in,
-and the roles that would make another account as strong.
+The guards keep agents away from these accounts: their workloads and tokens, the pods that they run
+in, and the roles that would make another account as strong.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -42,7 +43,8 @@ _HELD_BACK: Final = (
 )
 
 _BY_A_CHANGE: Final = (
-    # Agents may not change these in a way that makes a controller delete data. An account with these rights may.
+    # Agents may not change these in a way that makes a controller delete data. An account with
+    # these rights may.
     Right("", ("persistentvolumes",), WRITES),
     Right("", ("persistentvolumeclaims",), ("update", "patch"), namespaced=True),
     Right("", ("namespaces/finalize",), ("update", "patch"), namespaced=True),
@@ -52,15 +54,23 @@ _BY_A_CHANGE: Final = (
 )
 _STRONGER: Final = tuple(bypass for bypass in BYPASSES if bypass.stronger)
 LEADING: Final = tuple(right for bypass in _STRONGER if bypass.leads for right in (*bypass.rights, *bypass.also))
-"""Rights to take over other accounts of a namespace. They matter if a stronger account lives there."""
+"""Rights to take over other accounts of a namespace.
+
+They matter if a stronger account lives there.
+"""
 DIRECT: Final = tuple(right for bypass in BYPASSES if bypass.direct for right in (*bypass.rights, *bypass.also) if right.namespaced)
 """The direct bypasses that a RoleBinding can grant."""
 USUAL: Final = (*_HELD_BACK, *(right for bypass in _STRONGER for right in bypass.rights))
-"""Every ordinary role that makes an account stronger than an agent grants at least one of these rights."""
+"""Every ordinary role that makes an account stronger than an agent grants at least one of these
+rights.
+"""
 
 
 def grave(listed: Iterable[GroupResource] = ()) -> tuple[Right, ...]:
-    """Rights that make an account stronger in any namespace, the gravest first. `listed`: kinds that environments list."""
+    """Rights that make an account stronger in any namespace, the gravest first.
+
+    `listed`: kinds that environments list.
+    """
     known = {(right.group, resource) for right in _HELD_BACK for resource in right.resources}
     more = [kind for kind in sorted({*listed, *DATA_OWNERS}, key=str) if (kind.group, kind.resource) not in known]
     return (
@@ -99,11 +109,15 @@ class Stronger:
 class Strength:
     """The accounts that are stronger than agents, and the roles that make an account stronger.
 
-    `found`: one reason for each account, the gravest first, without agents and the cluster's own controllers.
-    `accounts`: these accounts and the controllers' accounts. `namespaces`: those that have a stronger account.
+    `found`: one reason for each account, the gravest first, without agents and the cluster's own
+    controllers.
+    `accounts`: these accounts and the controllers' accounts. `namespaces`: those that have a
+    stronger account.
     `deep`: the namespaces that have a stronger account with rights outside its namespace.
-    `everywhere`: ClusterRoles that make an account stronger if they are bound in the whole cluster, or in one of the `namespaces`.
-    `inside`: ClusterRoles that make an account stronger if they are bound in any namespace. `roles`: Roles that make an account stronger.
+    `everywhere`: ClusterRoles that make an account stronger if they are bound in the whole cluster,
+    or in one of the `namespaces`.
+    `inside`: ClusterRoles that make an account stronger if they are bound in any namespace.
+    `roles`: Roles that make an account stronger.
     """
 
     found: tuple[Stronger, ...] = ()
@@ -114,7 +128,9 @@ class Strength:
     inside: frozenset[str] = frozenset()
     roles: frozenset[Named] = frozenset()
     far: frozenset[str] = frozenset({KUBE_SYSTEM})
-    """The `deep` namespaces, and those with a cloud account or a stronger account that holds a direct bypass. No signature opens a stronger account there."""
+    """The `deep` namespaces, and those with a cloud account or a stronger account that holds a
+    direct bypass. No signature opens a stronger account there.
+    """
 
     def has(self, namespace: str, name: str) -> bool:
         return not self.accounts.isdisjoint({(namespace, name), (namespace, ANY), EVERY})
@@ -126,7 +142,9 @@ AT_LEAST: Final = Strength()
 
 @dataclass(frozen=True, slots=True)
 class StrongRole:
-    """The gravest right that a role gives if it is bound in the whole cluster, in any namespace, or in the namespace of a stronger account."""
+    """The gravest right that a role gives if it is bound in the whole cluster, in any namespace, or
+    in the namespace of a stronger account.
+    """
 
     everywhere: Right
     inside: Right | None
@@ -137,7 +155,8 @@ class StrongRole:
 class _Search:
     """The search for stronger accounts, which is repeated until it finds nothing new.
 
-    An account that can take over other accounts of a namespace only counts as stronger if one of those is stronger.
+    An account that can take over other accounts of a namespace only counts as stronger if one of
+    those is stronger.
     """
 
     roles: Mapping[RoleRef, StrongRole]
@@ -163,7 +182,9 @@ class _Search:
                 self.namespaces.add(account[0])
 
     def rank(self, reason: Stronger) -> tuple[bool, bool, int]:
-        """The order of reasons, the gravest first: rights everywhere, then rights in another namespace, then rights in the account's own namespace."""
+        """The order of reasons, the gravest first: rights everywhere, then rights in another
+        namespace, then rights in the account's own namespace.
+        """
         return bool(reason.where), not reason.reaches_out, self.order[reason.right]
 
     def _is_agent(self, account: Named) -> bool:
@@ -179,7 +200,10 @@ def strength(
     listed: Iterable[GroupResource] = (),
     cloud: Collection[str] = (),
 ) -> Strength:
-    """Computes it from all roles and bindings of the cluster. `cloud`: namespaces with a cloud account, which others could take over."""
+    """Computes it from all roles and bindings of the cluster.
+
+    `cloud`: namespaces with a cloud account, which others could take over.
+    """
     rights = (*grave(listed), *LEADING)
     given = {ref: role for ref, rules in roles.items() if (role := role_of(tuple(rules), rights)) is not None}
     search = _Search(given, agents, {right: place for place, right in reversed(list(enumerate(rights)))})
@@ -212,7 +236,10 @@ def strength(
 
 @lru_cache(maxsize=16_384)
 def role_of(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> StrongRole | None:
-    """None if the role gives none of the rights. Cached, since many roles have the same rules, and few of them change."""
+    """None if the role gives none of the rights.
+
+    Cached, since many roles have the same rules, and few of them change.
+    """
     given = sorted({place for rule in rules for place, right in _near(rule, rights) if _gives(rule, right)})
     if not given:
         return None
@@ -239,7 +266,10 @@ def _by_group(rights: tuple[Right, ...]) -> Mapping[str, Sequence[tuple[int, Rig
 
 
 def _gives(rule: PolicyRule, right: Right) -> bool:
-    """Whether the rule grants any part of the right, even for some objects only. The caller has compared the API groups."""
+    """Whether the rule grants any part of the right, even for some objects only.
+
+    The caller has compared the API groups.
+    """
     return (ANY in rule.verbs or not rule.verbs.isdisjoint(right.verbs)) and (
         ANY in rule.resources or any(_names(rule, resource) for resource in right.resources)
     )

@@ -50,7 +50,9 @@ class Strengths:
         return found
 
     def sentences(self) -> list[str]:
-        """The sentences for the status of the environment `default`, the gravest first, without our own accounts."""
+        """The sentences for the status of the environment `default`, the gravest first, without our
+        own accounts.
+        """
         found = [reason.sentence for reason in (self._last[1].found if self._last else ()) if reason.account[0] != self._our_namespace]
         more = len(found) - SHOWN
         return [*found[:SHOWN], *([f"and {more} more"] if more > 0 else [])]
@@ -73,7 +75,10 @@ class LiveStrengths:
             return await self._strengths.now(tuple(snapshot.identities.values()), tuple(snapshot.environments.values()))
 
     async def checked(self, known: Strength, namespace: str, name: str) -> Strength:
-        """Ask the API server's authorizers about one account. A right that memory does not explain may lead anywhere. Raises UnableError."""
+        """Ask the API server's authorizers about one account.
+
+        A right that memory does not explain may lead anywhere. Raises UnableError.
+        """
         is_known = known.has(namespace, name)
 
         def where(right: Right) -> str:

@@ -1,4 +1,7 @@
-"""Our five resources v1alpha1, and Namespaces: JSON to the core's types. Every `parse_*` raises WireError."""
+"""Our five resources v1alpha1, and Namespaces: JSON to the core's types.
+
+Every `parse_*` raises WireError.
+"""
 
 from countersign.kube.errors import WireError
 from countersign.resources.schema.agent_identity import AGENT_IDENTITY, parse_agent_identity

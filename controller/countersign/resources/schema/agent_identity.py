@@ -1,4 +1,7 @@
-"""AgentIdentity: who is an agent, and whose. And the subjects, which environments' `except` uses too."""
+"""AgentIdentity: who is an agent, and whose.
+
+And the subjects, which environments' `except` uses too.
+"""
 
 from typing import Annotated, Literal
 
@@ -12,7 +15,10 @@ _Glob = Annotated[str, Field(min_length=1, max_length=1024)]
 
 
 class SubjectModel(Closed):
-    """One way to recognise a requester, in the shape of RBAC subjects. All of its fields must match."""
+    """One way to recognise a requester, in the shape of RBAC subjects.
+
+    All of its fields must match.
+    """
 
     kind: Annotated[SubjectKind, Field(description="What `name` is the name of.")]
     name: Annotated[
@@ -38,7 +44,8 @@ class SubjectModel(Closed):
         return Subject(self.kind, self.name, self.namespace or "", self.groups, self.extra)
 
 
-# As rules on the list's items and not on the model, so that one sentence serves `subjects` and `except`.
+# As rules on the list's items and not on the model, so that one sentence serves `subjects` and
+# `except`.
 SUBJECT_RULES = {
     "x-kubernetes-validations": [
         rule(

@@ -1,7 +1,9 @@
-"""What all five kinds share: the types of their fields, metadata, conditions, and how an object is read.
+"""What all five kinds share: the types of their fields, metadata, conditions, and how an object is
+read.
 
-The models are the source of the CRDs (resources/crds.py), so each constraint stands here once: the API server and we check the same.
-Every string and list is bounded, which the API server needs to bound the cost of CEL rules, and reviewers need to read on one screen.
+The models are the source of the CRDs (resources/crds.py), so each constraint stands here once: the
+API server and we check the same. Every string and list is bounded, which the API server needs to
+bound the cost of CEL rules, and reviewers need to read on one screen.
 """
 
 from collections.abc import Mapping
@@ -56,12 +58,16 @@ ATOMIC: Final = {"x-kubernetes-list-type": "atomic"}
 
 
 def list_map(*keys: str) -> dict[str, Any]:
-    """A list whose entries are told apart by these keys, so that several writers can each apply their own."""
+    """A list whose entries are told apart by these keys, so that several writers can each apply
+    their own.
+    """
     return {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": list(keys)}
 
 
 def rule(expression: str, message: str, path: str = "") -> dict[str, str]:
-    """One CEL rule that the API server checks; `path` is the field that the message is shown with."""
+    """One CEL rule that the API server checks; `path` is the field that the message is shown
+    with.
+    """
     return {"rule": expression, "message": message} | ({"fieldPath": path} if path else {})
 
 
@@ -131,7 +137,9 @@ Count = Annotated[StrictInt, Field(ge=0, le=2_147_483_647)]
 
 
 class Closed(BaseModel):
-    """A part of a resource of ours: nothing in it that we do not know, nothing of it can be changed after parsing."""
+    """A part of a resource of ours: nothing in it that we do not know, nothing of it can be changed
+    after parsing.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel)
 

@@ -1,6 +1,7 @@
 """ChangeRequest: the record made when a guarded change is refused; what a reviewer signs.
 
-The order of the spec's fields is the order of the statement (docs/rules.md, The statement): it cannot change any more.
+The order of the spec's fields is the order of the statement (docs/rules.md, The statement): it
+cannot change any more.
 """
 
 import re
@@ -70,7 +71,10 @@ class ChangeModel(Closed):
 
 
 class LossesModel(Closed):
-    """What nobody can rebuild. What is left out was not counted. The webhook counts again before it allows the change."""
+    """What nobody can rebuild.
+
+    What is left out was not counted. The webhook counts again before it allows the change.
+    """
 
     volumes: Annotated[Count | None, Field(description="PersistentVolumeClaims and their data.")] = None
     load_balancers: Annotated[Count | None, Field(description="LoadBalancer Services and their addresses.")] = None
@@ -124,7 +128,10 @@ class SignatureModel(Closed):
 
 
 class ReviewModel(Closed):
-    """What reviewers read about the target. The operator reads it once, when the request is new. Signatures do not cover it."""
+    """What reviewers read about the target.
+
+    The operator reads it once, when the request is new. Signatures do not cover it.
+    """
 
     at: Annotated[Time | None, Field(description="When the operator read it.")] = None
     protected_from_people: Annotated[bool, Field(description="Whether one of the request's environments holds people back, too.")] = False
@@ -139,7 +146,10 @@ class ReviewModel(Closed):
 
 
 class ChangeRequestStatus(Status):
-    """What the operator has seen of this request. Nobody else writes it. It can end a round, and never allows anything."""
+    """What the operator has seen of this request.
+
+    Nobody else writes it. It can end a round, and never allows anything.
+    """
 
     impact: Annotated[
         dict[str, Count],

@@ -1,4 +1,6 @@
-"""Namespaces, and the metadata of anything (PartialObjectMetadata): foreign shapes, of which we take what we need."""
+"""Namespaces, and the metadata of anything (PartialObjectMetadata): foreign shapes, of which we
+take what we need.
+"""
 
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.resources.digests import digest_deleted

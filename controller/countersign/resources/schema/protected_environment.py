@@ -150,7 +150,10 @@ class GlassModel(Closed):
 
 
 class LockdownModel(Closed):
-    """Somebody tampered with a guard. Agents are refused every guarded change until spec.lockdownLifted names the incident."""
+    """Somebody tampered with a guard.
+
+    Agents are refused every guarded change until spec.lockdownLifted names the incident.
+    """
 
     incident: Annotated[
         Incident, Field(description="To end the lockdown, people write this into spec.lockdownLifted after they have investigated.")
@@ -261,7 +264,10 @@ class ProtectedEnvironmentSpec(Closed):
 
 
 class ProtectedEnvironmentStatus(Status):
-    """What the operator has seen of this environment. Decisions read only `lockdown`, which can refuse requests but never allow one."""
+    """What the operator has seen of this environment.
+
+    Decisions read only `lockdown`, which can refuse requests but never allow one.
+    """
 
     lockdown: Annotated[
         LockdownModel | None, Field(description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}: the last one, lifted or not.")
@@ -345,7 +351,9 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
 
 
 def _lockdown(obj: JsonObject) -> Lockdown | None:
-    """Decisions read the lockdown from the status, which only the operator writes (policy `countersign-records`). Raises WireError."""
+    """Decisions read the lockdown from the status, which only the operator writes (policy
+    `countersign-records`). Raises WireError.
+    """
     written = mapping(obj, "status").get("lockdown")
     if written is None:
         return None

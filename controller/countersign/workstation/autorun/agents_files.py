@@ -1,4 +1,7 @@
-"""The agent's kubeconfig, for one person or for a whole company. It holds no credential: its login is the command `agent-login`."""
+"""The agent's kubeconfig, for one person or for a whole company.
+
+It holds no credential: its login is the command `agent-login`.
+"""
 
 import json
 from collections.abc import Iterator, Sequence

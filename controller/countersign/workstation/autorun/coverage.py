@@ -1,4 +1,7 @@
-"""Which coding tools on this machine log in as the agent, and which as the person. It reads their settings, and starts none."""
+"""Which coding tools on this machine log in as the agent, and which as the person.
+
+It reads their settings, and starts none.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -69,7 +72,10 @@ def overrules_run(command: str) -> bool:
 
 
 def _spoiled(record: Record) -> Iterator[str]:
-    """An agent that runs a cloud's login command writes the person's login into its own kubeconfig. Raises CountersignError."""
+    """An agent that runs a cloud's login command writes the person's login into its own kubeconfig.
+
+    Raises CountersignError.
+    """
     if not record.servers:
         return
     own = Kubeconfigs(Plan(), [str(own_folder() / KUBECONFIG)])

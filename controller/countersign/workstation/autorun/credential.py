@@ -1,6 +1,7 @@
 """Fetches an agent's credential with the person's login, while the agent reads our output.
 
-What a login prints may be a code or a link with which anybody becomes the person. So none of it is passed on, not even in an error.
+What a login prints may be a code or a link with which anybody becomes the person. So none of it is
+passed on, not even in an error.
 """
 
 import json
@@ -62,7 +63,10 @@ class _Unseen(Kubectl):
         return self.output(command, {})
 
     def output(self, command: Sequence[str], variables: Mapping[str, str]) -> str:
-        """In a session of its own, so that it has no terminal to ask at. Raises KubectlError, NoLoginError."""
+        """In a session of its own, so that it has no terminal to ask at.
+
+        Raises KubectlError, NoLoginError.
+        """
         own = {"KUBECONFIG": os.pathsep.join(self._files), PERSON: "1", "BROWSER": "false"}
         with subprocess.Popen(  # noqa: S603  # kubectl, or the login program in the person's kubeconfig
             command,
@@ -81,7 +85,8 @@ class _Unseen(Kubectl):
             finally:
                 if process.returncode is None:
                     with suppress(ProcessLookupError):
-                        os.killpg(process.pid, signal.SIGKILL)  # a waiting login would keep its port from the person's next one
+                        # A waiting login would keep its port from the person's next one.
+                        os.killpg(process.pid, signal.SIGKILL)
         if process.returncode:
             raise KubectlError("", said)
         return printed
@@ -121,12 +126,15 @@ def _fetch(wanted: Wanted) -> tuple[str, Json]:
 
 
 def _context(wanted: Wanted) -> str:
-    """A context of the server that will get the token: the named one, else the current one, else the first."""
+    """A context of the server that will get the token: the named one, else the current one, else
+    the first.
+    """
     config = _Unseen(wanted.kubeconfigs).read("config", "view")
     places = {
         text(each, "name") for each in items(config, "clusters") if text(each, "cluster", "server").rstrip("/") == wanted.server.rstrip("/")
     }
-    ours = {text(each, "name") for each in items(config, "users") if is_agent_login(mapping(each, "user"))}  # they would start us again
+    # They would start us again.
+    ours = {text(each, "name") for each in items(config, "users") if is_agent_login(mapping(each, "user"))}
     names = [
         text(each, "name")
         for each in items(config, "contexts")
@@ -138,7 +146,10 @@ def _context(wanted: Wanted) -> str:
 
 
 def is_agent_login(user: JsonObject) -> bool:
-    """Whether this entry of a kubeconfig starts us. A token or certificate beside the program would win."""
+    """Whether this entry of a kubeconfig starts us.
+
+    A token or certificate beside the program would win.
+    """
     return user.keys() == {"exec"} and "agent-login" in items(user, "exec", "args")
 
 
@@ -147,7 +158,10 @@ def impersonates(user: JsonObject) -> bool:
 
 
 def _marked(person: _Unseen) -> Json:
-    """What the context itself would send. As in client-go, a token or certificate wins over a program."""
+    """What the context itself would send.
+
+    As in client-go, a token or certificate wins over a program.
+    """
     own = current_context(person)
     user = mapping((items(own, "users") or [{}])[0], "user")
     status = {
@@ -156,7 +170,8 @@ def _marked(person: _Unseen) -> Json:
         "clientKeyData": b64decode(text(user, "client-key-data")).decode(),
     }
     program = mapping(user, "exec")
-    if impersonates(user) or not (program or any(status.values())):  # without `as`, the credential would be the person's
+    # Without `as`, the credential would be the person's.
+    if impersonates(user) or not (program or any(status.values())):
         raise NoLoginError(f"A login with `as` or `auth-provider` cannot be handed on. {_SET_UP}")
     if any(status.values()):
         return {key: value for key, value in status.items() if value}

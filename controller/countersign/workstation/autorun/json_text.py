@@ -1,4 +1,7 @@
-"""Changes one value in JSON that people have written, and leaves every other character. Comments and last commas may be there."""
+"""Changes one value in JSON that people have written, and leaves every other character.
+
+Comments and last commas may be there.
+"""
 
 import json
 import re
@@ -30,14 +33,18 @@ def is_plain(text: str) -> bool:
 
 
 def put(text: str, keys: Sequence[str], value: str | None) -> str:
-    """`text` is an object, and so is all that it has on the way to the last key. None takes the key out, and objects that become empty."""
+    """`text` is an object, and so is all that it has on the way to the last key.
+
+    None takes the key out, and objects that become empty.
+    """
     text = text if text.strip() else "{}\n"
     return _put(text, _plain(text).index("{"), keys, value)
 
 
 def _put(text: str, brace: int, keys: Sequence[str], value: str | None) -> str:
     members = _members(text, brace)
-    found = next((each for each in reversed(members) if each.name == keys[0]), None)  # of two, parsers take the last
+    # Of two, parsers take the last.
+    found = next((each for each in reversed(members) if each.name == keys[0]), None)
     if found is None:
         return text if value is None else _put(_with(text, brace, members, keys[0]), brace, keys, value)
     if keys[1:]:

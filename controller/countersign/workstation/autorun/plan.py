@@ -1,4 +1,6 @@
-"""Changes to a person's files: shown first, written all or not at all, and recorded so that they can be taken out."""
+"""Changes to a person's files: shown first, written all or not at all, and recorded so that they
+can be taken out.
+"""
 
 import json
 import os
@@ -25,7 +27,10 @@ class Edit:
 
 @dataclass(slots=True)
 class Record:
-    """What the last `autorun` did. `line`: its arguments. `wrapped`, `unwrapped`: contexts, with --wrap-login."""
+    """What the last `autorun` did.
+
+    `line`: its arguments. `wrapped`, `unwrapped`: contexts, with --wrap-login.
+    """
 
     agent: str = ""
     line: str = ""
@@ -104,7 +109,9 @@ class Plan:
 
 
 def _store(file: Path, text: str | None) -> None:
-    """In one step. A link stays a link, and a file keeps its mode; only the person can read a new one."""
+    """In one step. A link stays a link, and a file keeps its mode; only the person can read a new
+    one.
+    """
     file = file.resolve()
     if text is None:
         file.unlink()

@@ -1,4 +1,6 @@
-"""Reads and changes single values in a tool's settings: JSON, TOML or a file of variables, as the file's name says."""
+"""Reads and changes single values in a tool's settings: JSON, TOML or a file of variables, as the
+file's name says.
+"""
 
 import re
 import tomllib

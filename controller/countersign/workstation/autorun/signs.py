@@ -1,4 +1,7 @@
-"""The variables by which a command can tell that a coding tool has started it. One table serves Python and the shell."""
+"""The variables by which a command can tell that a coding tool has started it.
+
+One table serves Python and the shell.
+"""
 
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase

@@ -24,7 +24,10 @@ _LONGEST: Final = 1800.0
 
 @dataclass(slots=True)
 class Answer:
-    """A credential (`status`), or why there is none. `askers`: the processes that got it lately. Times are Unix times."""
+    """A credential (`status`), or why there is none.
+
+    `askers`: the processes that got it lately. Times are Unix times.
+    """
 
     agent: str = ""
     status: Json = field(default_factory=dict)
@@ -35,9 +38,12 @@ class Answer:
 
 
 def answer(wanted: Wanted, asker: str, fetch: Callable[[Wanted], tuple[str, Json]], now: Callable[[], float]) -> tuple[Answer, bool]:
-    """The answer, and whether this process has just got the same one. Of many that ask at once, one fetches.
+    """The answer, and whether this process has just got the same one.
 
-    kubectl asks five times after a failure. It also asks again if the API server refuses a token, such as one of a recreated account.
+    Of many that ask at once, one fetches.
+
+    kubectl asks five times after a failure. It also asks again if the API server refuses a token,
+    such as one of a recreated account.
     """
     with _locked(digest(repr(wanted))) as file:
         known = Answer()

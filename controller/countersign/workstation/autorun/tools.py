@@ -1,4 +1,6 @@
-"""The coding tools: where each keeps its settings, what has to stand there, and when that is not enough."""
+"""The coding tools: where each keeps its settings, what has to stand there, and when that is not
+enough.
+"""
 
 import os
 import shutil
@@ -33,7 +35,9 @@ class Tool:
     section: tuple[str, ...]
     """Where the variables stand in its settings."""
     gap: Callable[[Settings], str]
-    """When commands get the person's login in spite of the variables; "" if we know of no such case."""
+    """When commands get the person's login in spite of the variables; "" if we know of no such
+    case.
+    """
     more: Callable[[Settings, Path], Values] = lambda _settings, _folder: {}
     managed: Mapping[str, Path] = field(default_factory=dict)
     """A company's settings, by `sys.platform`."""
@@ -48,7 +52,8 @@ class Tool:
     def files(self) -> list[Path]:
         """Its settings, those that count most first."""
         company = self.managed.get(sys.platform)
-        if company and company.parent.suffix == ".d":  # a company may have put our lines into any of these
+        # A company may have put our lines into any of these.
+        if company and company.parent.suffix == ".d":
             return [*sorted(company.parent.glob("*.json"), reverse=True), company.parent.with_suffix(".json"), self.file()]
         return [company, self.file()] if company else [self.file()]
 
@@ -75,7 +80,9 @@ def _is_ours(env_file: Path) -> bool:
 
 
 def _claude_more(settings: Settings, folder: Path) -> Values:
-    """An `export KUBECONFIG` in the shell's profile wins over `env`, and this file wins over the profile. A person's own file stays."""
+    """An `export KUBECONFIG` in the shell's profile wins over `env`, and this file wins over the
+    profile. A person's own file stays.
+    """
     named = _env_file(settings)
     return {} if named.name and not _is_ours(named) and settings.file == CLAUDE.file() else {_ENV_FILE: str(folder / EXPORTS)}
 

@@ -1,7 +1,9 @@
-"""`--wrap-login`: puts a script before the person's login program, which looks at who has started the command.
+"""`--wrap-login`: puts a script before the person's login program, which looks at who has started
+the command.
 
-Nobody may be locked out. So the person's entry stays, and the context gets a new one that also works without the script. A certificate or
-token is never wrapped: it would have to leave the kubeconfig, and every copy of that file would stop working.
+Nobody may be locked out. So the person's entry stays, and the context gets a new one that also
+works without the script. A certificate or token is never wrapped: it would have to leave the
+kubeconfig, and every copy of that file would stop working.
 """
 
 import json
@@ -23,7 +25,9 @@ from countersign.workstation.kubectl import Kubectl, KubectlError
 
 _PREFIX: Final = "countersign:"
 _START: Final = f'for countersign_login in "$0" "$HOME/{IN_HOME}/{SCRIPT}"; do [ -r "$countersign_login" ] && . "$countersign_login"; done; shift 3; exec "$@"'
-"""Kubeconfigs contain this, so its arguments never change: the script, the old entry's name, context, server, then the old command."""
+"""Kubeconfigs contain this, so its arguments never change: the script, the old entry's name,
+context, server, then the old command.
+"""
 _OLD_NAME, _OLD_COMMAND = 3, 6  # places in the arguments of sh
 
 
@@ -46,7 +50,10 @@ exit "$status"
 
 
 def wrapper(name: str, user: JsonObject, source: Context, file: Path) -> Json:
-    """The entry that stands before the person's entry `name`. `source`: the context from which the agent gets its login."""
+    """The entry that stands before the person's entry `name`.
+
+    `source`: the context from which the agent gets its login.
+    """
     old = mapping(user, "exec")
     own = ["-c", _START, str(file), name, source.name, text(source.place, "cluster", "server")]
     return {"exec": {**old, "command": "sh", "args": [*own, old["command"], *items(old, "args")]}}
@@ -76,7 +83,9 @@ def obstacle(user: JsonObject) -> str:
 
 
 class Kubeconfigs:
-    """The person's files as a plan has them. kubectl reads and writes the YAML. Each method raises CountersignError."""
+    """The person's files as a plan has them. kubectl reads and writes the YAML. Each method raises
+    CountersignError.
+    """
 
     def __init__(self, plan: Plan, files: Sequence[str]) -> None:
         self._plan = plan
@@ -88,7 +97,8 @@ class Kubeconfigs:
         return {each["name"]: (file, each[kind]) for file, config in reversed(self.files.items()) for each in items(config, f"{kind}s")}
 
     def save(self, file: Path, told: Sequence[str]) -> None:
-        # Of several files, Python's client takes the last current-context, even the empty one that kubectl adds.
+        # Of several files, Python's client takes the last current-context, even the empty one that
+        # kubectl adds.
         written = _view(json.dumps(self.files[file]), "yaml").replace('\ncurrent-context: ""\n', "\n")
         self._plan.write(file, written, [*told, "kubectl writes this file, and drops comments"])
 
@@ -101,7 +111,10 @@ def _view(config: str, form: str) -> str:
 
 
 def wrap(plan: Plan, record: Record, sources: Mapping[str, Context]) -> None:
-    """`sources`: for each context to wrap, the one that logs the agent in, with the agent's entry. Raises CountersignError."""
+    """`sources`: for each context to wrap, the one that logs the agent in, with the agent's entry.
+
+    Raises CountersignError.
+    """
     _check_kuberc()
     own = Kubeconfigs(plan, record.kubeconfigs)
     users, contexts = own.named("user"), own.named("context")
@@ -113,7 +126,8 @@ def wrap(plan: Plan, record: Record, sources: Mapping[str, Context]) -> None:
         if why := obstacle(user):
             record.unwrapped.append(f"{name} ({why})")
             continue
-        new = context["user"] = f"{_PREFIX}{old}@{context['cluster']}"  # one entry may serve several clusters, and a token only one
+        # One entry may serve several clusters, and a token only one.
+        new = context["user"] = f"{_PREFIX}{old}@{context['cluster']}"
         told.setdefault(file, []).extend([f"- context {name}: user {old}", f"+ context {name}: user {new}"])
         if new not in own.named("user"):
             _try(record, old, user, source)
@@ -134,7 +148,9 @@ def wrap(plan: Plan, record: Record, sources: Mapping[str, Context]) -> None:
 
 
 def _check_kuberc() -> None:
-    """An older kubectl ignores the policy, so a trial would pass today and the next kubectl would refuse."""
+    """An older kubectl ignores the policy, so a trial would pass today and the next kubectl would
+    refuse.
+    """
     kuberc = content(Path(os.environ.get("KUBERC") or Path.home() / ".kube/kuberc")) or ""
     if any(
         "credentialPluginPolicy" in line and "AllowAll" not in line for line in (each.partition("#")[0] for each in kuberc.splitlines())
@@ -184,7 +200,8 @@ def unwrap(plan: Plan, record: Record, files: Sequence[str]) -> None:
             name, user = wrappers[each["name"]]
             config["users"].remove(each)
             told.append(f"- user {each['name']}")
-            if each["name"] in used and name not in own.named("user"):  # it looked unused, so somebody has tidied it away
+            # It looked unused, so somebody has tidied it away.
+            if each["name"] in used and name not in own.named("user"):
                 config["users"].append({"name": name, "user": user})
         if file in edits and edits[file].digest == digest(plan.read(file)):
             plan.write(file, edits[file].before, told)
