@@ -37,7 +37,11 @@ html_static_path = ["site.css"]
 html_css_files = ["site.css"]
 html_copy_source = False
 html_show_sphinx = False
-_COLOURS = {"color-brand-primary": "#8a3b12", "color-brand-content": "#8a3b12", "color-brand-visited": "#8a3b12"}
+_COLOURS = {
+    "color-brand-primary": "#8a3b12",
+    "color-brand-content": "#8a3b12",
+    "color-brand-visited": "#8a3b12",
+}
 _BRIGHT = dict.fromkeys(_COLOURS, "#f0a06f")
 html_theme_options = {
     "light_css_variables": {**_COLOURS, "sidebar-item-spacing-vertical": "0.3rem"},
@@ -56,7 +60,10 @@ def navigation(page: str, text: str) -> dict[str, dict[str, str]]:
     # The first lines are for people in a hurry, and link to what stands below once more.
     _, *parts = re.split(r"^## (.+)$", text, flags=re.MULTILINE)
     return {
-        heading: {posixpath.normpath(posixpath.join("docs", link)): words for words, link in _LINK.findall(section)}
+        heading: {
+            posixpath.normpath(posixpath.join("docs", link)): words
+            for words, link in _LINK.findall(section)
+        }
         for heading, section in zip(parts[::2], parts[1::2], strict=True)
     }
 
@@ -65,7 +72,9 @@ def _add_navigation(_: "Sphinx", page: str, source: list[str]) -> None:
     """Sphinx wants it as a directive, which GitHub would show as text."""
     for heading, pages in navigation(page, source[0]).items():
         entries = [f"{words} </{target}>" for target, words in pages.items()]
-        source[0] += "\n".join(["", "```{toctree}", f":hidden:\n:caption: {heading}\n", *entries, "```", ""])
+        source[0] += "\n".join(
+            ["", "```{toctree}", f":hidden:\n:caption: {heading}\n", *entries, "```", ""]
+        )
 
 
 def _unlisted(_: "Sphinx", env: Any) -> None:
@@ -73,7 +82,9 @@ def _unlisted(_: "Sphinx", env: Any) -> None:
 
     listed = {root_doc}.union(*env.toctree_includes.values())
     for page in sorted(env.found_docs - listed):
-        getLogger(__name__).warning("%s.md is in no navigation: link to it from docs/README.md", page)
+        getLogger(__name__).warning(
+            "%s.md is in no navigation: link to it from docs/README.md", page
+        )
 
 
 def _begin(app: "Sphinx", _: Exception | None) -> None:

@@ -21,7 +21,13 @@ from tests.controlplane.progress import Progress
 # examples in every run, so that what passes here passes in CI. HYPOTHESIS=random tries many new
 # ones, every night; so does `make fuzz`.
 _RANDOM = os.environ.get("HYPOTHESIS") == "random"
-settings.register_profile("countersign", deadline=None, print_blob=True, derandomize=not _RANDOM, max_examples=1000 if _RANDOM else 50)
+settings.register_profile(
+    "countersign",
+    deadline=None,
+    print_blob=True,
+    derandomize=not _RANDOM,
+    max_examples=1000 if _RANDOM else 50,
+)
 settings.load_profile("countersign")
 
 KIND = os.environ.get("CLUSTER") or "local"
@@ -45,7 +51,9 @@ ASK_AGAIN = (
 def pytest_configure():
     """Workers of pytest-xdist have a cluster each."""
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
-        os.environ["COUNTERSIGN_STATE"] = f"{os.environ.get('COUNTERSIGN_STATE', '.cluster')}-{worker}"
+        os.environ["COUNTERSIGN_STATE"] = (
+            f"{os.environ.get('COUNTERSIGN_STATE', '.cluster')}-{worker}"
+        )
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -101,6 +109,9 @@ def pytest_sessionfinish(session):
     """
     if session.config.getoption("dist", "no") == "loadgroup" and not os.environ.get("KEEP_CLUSTER"):
         state = Layout.from_environment().state
-        folders = [*state.parent.glob(f"{state.name}-gw*"), Path(session.config._tmp_path_factory.getbasetemp())]
+        folders = [
+            *state.parent.glob(f"{state.name}-gw*"),
+            Path(session.config._tmp_path_factory.getbasetemp()),
+        ]
         for left in [file.parent for folder in folders for file in folder.rglob("state.json")]:
             up.down(Layout(left), Progress(sys.stderr))

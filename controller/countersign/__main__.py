@@ -140,7 +140,10 @@ def _main(arguments: Sequence[str] | None) -> int:
         from countersign.workstation.program_name import program  # noqa: PLC0415  # as above
 
         meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, _COMMANDS, 1))
-        print(f"There is no command {name!a}.{meant} See them all with: {program()} --help", file=sys.stderr)
+        print(
+            f"There is no command {name!a}.{meant} See them all with: {program()} --help",
+            file=sys.stderr,
+        )
         return _UNUSABLE
     if name in _PARTS and (not given or given[0] not in _PARTS[name]):
         from countersign.workstation.arguments import parts_parser  # noqa: PLC0415  # as above

@@ -36,7 +36,9 @@ assert apprise.Apprise().add("json://localhost"), "apprise finds none of its ser
 
 
 def main(step: str, context: Path, out: Path) -> None:
-    runtime, dependencies, own = parts = tuple(out / name for name in ("runtime", "dependencies", "own"))
+    runtime, dependencies, own = parts = tuple(
+        out / name for name in ("runtime", "dependencies", "own")
+    )
     match step:
         case "dependencies":
             copy_without_the_unused(context / "site", dependencies / _APP)
@@ -67,7 +69,11 @@ def finish(root: Path) -> None:
 
 def copy_without_the_unused(source: Path, target: Path) -> None:
     def unused(_: str, names: list[str]) -> Iterable[str]:
-        return [name for name in names if name in _UNUSED or Path(name).suffix in _UNUSED_SUFFIXES or name == ".lock"]
+        return [
+            name
+            for name in names
+            if name in _UNUSED or Path(name).suffix in _UNUSED_SUFFIXES or name == ".lock"
+        ]
 
     shutil.copytree(source, target, ignore=unused, symlinks=True)
 
@@ -90,7 +96,10 @@ def write_metadata(pyproject: Path, folder: Path) -> None:
     """What an installer would write: `countersign --version` reads it."""
     project = tomllib.loads(pyproject.read_text())["project"]
     text = f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
-    write(folder / f"{project['name'].replace('-', '_')}-{project['version']}.dist-info" / "METADATA", text)
+    write(
+        folder / f"{project['name'].replace('-', '_')}-{project['version']}.dist-info" / "METADATA",
+        text,
+    )
 
 
 def write(file: Path, text: str) -> None:
@@ -117,7 +126,11 @@ def try_out(out: Path, parts: Iterable[Path]) -> None:
     whole = out / "whole"
     for part in parts:
         shutil.copytree(part, whole, symlinks=True, dirs_exist_ok=True)
-    environment = {"PATH": "/usr/local/bin:/usr/bin", "PYTHONPATH": f"/{_APP}:/{_APP}/kubernetes.zip", "PYTHONDONTWRITEBYTECODE": "1"}
+    environment = {
+        "PATH": "/usr/local/bin:/usr/bin",
+        "PYTHONPATH": f"/{_APP}:/{_APP}/kubernetes.zip",
+        "PYTHONDONTWRITEBYTECODE": "1",
+    }
 
     def enter() -> None:
         os.chroot(whole)

@@ -23,7 +23,10 @@ def compile_all(root: Path, *, beside: bool, shown_as: Path = Path("/")) -> None
     Raises ValueError where what ships does not compile; the compiler has said why.
     """
     place = "beside" if beside else "cache"
-    commands = [[sys.executable, "-S", __file__, str(number), place, str(root), str(shown_as)] for number in range(_PROCESSES)]
+    commands = [
+        [sys.executable, "-S", __file__, str(number), place, str(root), str(shown_as)]
+        for number in range(_PROCESSES)
+    ]
     running = [subprocess.Popen(command) for command in commands]
     ended = [process.wait() for process in running]
     if any(ended):
@@ -33,7 +36,11 @@ def compile_all(root: Path, *, beside: bool, shown_as: Path = Path("/")) -> None
 def _compile(number: int, root: Path, shown_as: Path, *, beside: bool) -> None:
     files = sorted(file for file in root.rglob("*.py") if file.is_file())
     for file in files[number::_PROCESSES]:
-        target = file.with_suffix(".pyc") if beside else Path(importlib.util.cache_from_source(str(file)))
+        target = (
+            file.with_suffix(".pyc")
+            if beside
+            else Path(importlib.util.cache_from_source(str(file)))
+        )
         py_compile.compile(
             str(file),
             cfile=str(target),

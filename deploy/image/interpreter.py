@@ -17,13 +17,40 @@ from pathlib import Path
 # Of the standard library: tests, other people's programs, what installs or builds, databases, and
 # what needs a terminal.
 _UNUSED = {
-    *("test", "tests", "idlelib", "lib2to3", "ensurepip", "distutils", "turtledemo", "tkinter", "pydoc_data", "__pycache__"),
-    *("site-packages", "dist-packages", "sitecustomize.py", "_distutils_system_mod.py", "EXTERNALLY-MANAGED"),
+    *(
+        "test",
+        "tests",
+        "idlelib",
+        "lib2to3",
+        "ensurepip",
+        "distutils",
+        "turtledemo",
+        "tkinter",
+        "pydoc_data",
+        "__pycache__",
+    ),
+    *(
+        "site-packages",
+        "dist-packages",
+        "sitecustomize.py",
+        "_distutils_system_mod.py",
+        "EXTERNALLY-MANAGED",
+    ),
     *("sqlite3", "dbm", "curses"),
 }
 # What Python embedded in a program links against (60 MB in some bases), and extensions that bring
 # large libraries of their own.
-_UNUSED_BEGINNINGS = ("_test", "config-", "_sqlite3.", "_dbm.", "_gdbm.", "_curses", "readline.", "nis.", "ossaudiodev.")
+_UNUSED_BEGINNINGS = (
+    "_test",
+    "config-",
+    "_sqlite3.",
+    "_dbm.",
+    "_gdbm.",
+    "_curses",
+    "readline.",
+    "nis.",
+    "ossaudiodev.",
+)
 # What programs read that link to these libraries.
 _DATA = ("/usr/lib/ssl/openssl.cnf", "/etc/ld.so.cache", "/etc/os-release")
 # Loaded by name when a thread ends, so that no program lists it.
@@ -60,8 +87,12 @@ def _libraries(programs: Sequence[Path], out: Path) -> set[Path]:
     linker = _linker()
     found = {linker}
     for program in programs:
-        listing = subprocess.run([linker, "--list", program], capture_output=True, text=True, check=False)
-        if "not found" in listing.stdout or (listing.returncode != 0 and "statically linked" not in listing.stdout):
+        listing = subprocess.run(
+            [linker, "--list", program], capture_output=True, text=True, check=False
+        )
+        if "not found" in listing.stdout or (
+            listing.returncode != 0 and "statically linked" not in listing.stdout
+        ):
             raise LookupError(f"{program} does not link: {listing.stdout}{listing.stderr}")
         words = {Path(word) for word in listing.stdout.split() if word.startswith("/")}
         # A wheel brings libraries of its own along; they are in the image already.
@@ -73,15 +104,25 @@ def _linker() -> Path:
     for folder in ("/lib64", "/lib"):
         for file in sorted(Path(folder).glob("ld-linux*.so.*")):
             return file
-    raise LookupError("the base has no dynamic linker: it is to be a Debian, or another Linux with glibc")
+    raise LookupError(
+        "the base has no dynamic linker: it is to be a Debian, or another Linux with glibc"
+    )
 
 
 def _copy_tree(root: Path, source: Path) -> Iterator[Path]:
     def unused(_: str, names: list[str]) -> Iterable[str]:
-        return [name for name in names if name in _UNUSED or name.startswith(_UNUSED_BEGINNINGS) or name.endswith(".pyc")]
+        return [
+            name
+            for name in names
+            if name in _UNUSED or name.startswith(_UNUSED_BEGINNINGS) or name.endswith(".pyc")
+        ]
 
-    shutil.copytree(source, root / source.relative_to("/"), ignore=unused, symlinks=True, dirs_exist_ok=True)
-    yield from (Path("/") / file.relative_to(root) for file in (root / source.relative_to("/")).rglob("*"))
+    shutil.copytree(
+        source, root / source.relative_to("/"), ignore=unused, symlinks=True, dirs_exist_ok=True
+    )
+    yield from (
+        Path("/") / file.relative_to(root) for file in (root / source.relative_to("/")).rglob("*")
+    )
 
 
 def _copy_path(root: Path, path: Path) -> Iterator[Path]:
@@ -118,7 +159,11 @@ def _tell_packages(root: Path, taken: Sequence[Path]) -> None:
     descriptions = _descriptions()
     for listing in sorted(_DPKG.glob("info/*.list")):
         package = listing.stem
-        owned = (Path(os.path.realpath(line)) for line in listing.read_text().splitlines() if "/doc/" not in line)
+        owned = (
+            Path(os.path.realpath(line))
+            for line in listing.read_text().splitlines()
+            if "/doc/" not in line
+        )
         if not any(path in files for path in owned if path.is_file()):
             continue
         name = package.partition(":")[0]

@@ -5,7 +5,13 @@ from tests.support.notifications import MemoryPost
 from tests.support.objects import person
 
 BOOK = parse_book(
-    {"bob": "a://bob\na://phone\n", "team_sre": "a://sre", "everyone": "a://all", "dora_example.com": "a://dora"}, MemoryPost().fault
+    {
+        "bob": "a://bob\na://phone\n",
+        "team_sre": "a://sre",
+        "everyone": "a://all",
+        "dora_example.com": "a://dora",
+    },
+    MemoryPost().fault,
 )
 
 
@@ -24,14 +30,21 @@ def test_the_kubelets_own_folders_are_no_entries(tmp_path):
 
 
 def test_a_reviewer_is_reached_by_name_by_team_and_with_everyone():
-    assert urls(BOOK.of_reviewer(person("bob", teams=("sre", "dba")))) == {"bob", "phone", "sre", "all"}
+    assert urls(BOOK.of_reviewer(person("bob", teams=("sre", "dba")))) == {
+        "bob",
+        "phone",
+        "sre",
+        "all",
+    }
     assert urls(BOOK.of_reviewer(person("carol"))) == {"all"}
 
 
 def test_a_user_is_reached_at_their_own_addresses_alone():
     reviewers = [person("bob", teams=("sre",)), person("carol")]
     assert urls(BOOK.of_users(["bob@example.com"], reviewers)) == {"bob", "phone"}
-    assert urls(BOOK.of_users(["dora@example.com"], reviewers)) == {"dora"}, "who is no Reviewer, by username"
+    assert urls(BOOK.of_users(["dora@example.com"], reviewers)) == {"dora"}, (
+        "who is no Reviewer, by username"
+    )
 
 
 def test_a_line_that_is_no_address_is_named_without_being_shown():

@@ -73,9 +73,16 @@ def test_a_failure_is_retried_ever_more_rarely_and_given_up_in_the_end(office, c
     assert office.outbox.failing == {BOB.url}
     assert 5 < office.post.attempts < 12
     office.after(PERSIST + LONGEST_PAUSE)
-    assert (office.delivery.left, office.delivery.reached, office.delivery.failed) == (set(), {CAROL}, {BOB})
+    assert (office.delivery.left, office.delivery.reached, office.delivery.failed) == (
+        set(),
+        {CAROL},
+        {BOB},
+    )
     assert office.outbox.failing == {BOB.url}, "an address that was given up still does not work"
-    assert shown(office.metrics)['countersign_notifications_total{result="failed"}'] == office.post.attempts - 1
+    assert (
+        shown(office.metrics)['countersign_notifications_total{result="failed"}']
+        == office.post.attempts - 1
+    )
     assert "telling bob failed" in caplog.text
     assert BOB.url not in caplog.text
 

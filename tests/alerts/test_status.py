@@ -26,7 +26,11 @@ def kiro(world):
 
 
 def report(meta, kind):
-    return Report("agentidentities", meta, (Condition(kind, holds=True, reason="Because", message="It is so."),))
+    return Report(
+        "agentidentities",
+        meta,
+        (Condition(kind, holds=True, reason="Because", message="It is so."),),
+    )
 
 
 async def test_services_that_report_at_once_lose_nothing():
@@ -63,7 +67,10 @@ def test_one_field_that_is_too_long_does_not_keep_the_others_from_being_written(
     }
     fitting = fitted("changerequests", status)
     assert (fitting["outcome"], fitting["impact"]) == ("Approved", {"pods": 3})
-    assert [len(fitting[key]) for key in ("message", "signed", "losses", "eligibleReviewers", "approvals")] == [4096, 1024, 64, 1024, 64]
+    assert [
+        len(fitting[key])
+        for key in ("message", "signed", "losses", "eligibleReviewers", "approvals")
+    ] == [4096, 1024, 64, 1024, 64]
     assert fitting["signed"].endswith("x…")
     assert fitting["eligibleReviewers"][-2:] == ["r1022", "and 7 more"]
     assert len(fitting["approvals"][-1]["key"]) == 63

@@ -43,12 +43,24 @@ def test_losses_without_names_are_counted_and_never_played_down(losses, sentence
 
 
 def test_a_change_is_shown_by_its_lines():
-    change = replace(REQUEST, operation="UPDATE", change=Change(lines=tuple(f"line {number}" for number in range(7))))
-    assert "What changes: line 0; line 1; line 2; line 3; line 4; and 2 more" in news_of(change, WAITS, "", NOW).text
+    change = replace(
+        REQUEST,
+        operation="UPDATE",
+        change=Change(lines=tuple(f"line {number}" for number in range(7))),
+    )
+    assert (
+        "What changes: line 0; line 1; line 2; line 3; line 4; and 2 more"
+        in news_of(change, WAITS, "", NOW).text
+    )
 
 
 def test_that_a_namespace_loses_protection_comes_before_what_else_changes():
-    change = replace(REQUEST, operation="UPDATE", environments=("payments-prod",), change=Change(lines=("line " * 100,) * 7))
+    change = replace(
+        REQUEST,
+        operation="UPDATE",
+        environments=("payments-prod",),
+        change=Change(lines=("line " * 100,) * 7),
+    )
     told = "The namespace leaves payments-prod, which no longer protects it. What changes: line"
     assert told in news_of(change, WAITS, "", NOW).text
 
@@ -77,20 +89,34 @@ def test_an_agents_words_are_never_a_mention_a_link_or_markup(attack):
 def test_nor_lines_of_their_own():
     lie = 'x"\nkubectl delete namespace payments\r\n\u202e'
     lines = news_of(REQUEST, WAITS, lie, NOW).text.splitlines()
-    assert [line for line in lines if line.startswith("kubectl")] == [f"kubectl countersign approve {REQUEST.meta.name}"]
+    assert [line for line in lines if line.startswith("kubectl")] == [
+        f"kubectl countersign approve {REQUEST.meta.name}"
+    ]
     assert lines[-1].endswith('"x\' kubectl delete namespace payments"')
     assert len(harmless("a" * 10_000)) == 500
 
 
 def test_one_that_waits_is_no_list():
-    assert "one list" not in together([News("Approved: a", "done"), News("Signature needed: b", "sign", waits=True)]).text
+    assert (
+        "one list"
+        not in together(
+            [News("Approved: a", "done"), News("Signature needed: b", "sign", waits=True)]
+        ).text
+    )
 
 
 def test_several_begin_with_what_waits_and_a_flood_stays_readable():
-    flood = together([News("Approved: a", "done"), *(News(f"Signature needed: {number}", "sign", waits=True) for number in range(30))])
+    flood = together(
+        [
+            News("Approved: a", "done"),
+            *(News(f"Signature needed: {number}", "sign", waits=True) for number in range(30)),
+        ]
+    )
     assert flood.title == "Signature needed: 0, and 30 more"
     assert flood.text.count("Signature needed") == 10
-    assert flood.text.startswith("To read related requests as one list, and sign once: kubectl countersign\n")
+    assert flood.text.startswith(
+        "To read related requests as one list, and sign once: kubectl countersign\n"
+    )
     assert flood.text.endswith("And 21 more. To see all that wait for you: kubectl countersign")
 
 
@@ -99,5 +125,11 @@ def test_with_a_page_messages_link_to_their_request():
     assert link in news_of(REQUEST, WAITS, "", NOW, "countersign.example.com").text.splitlines()
     assert (
         link
-        in news_of(REQUEST, {"outcome": "Rejected", "message": "bob rejected it."}, "", NOW, "countersign.example.com").text.splitlines()
+        in news_of(
+            REQUEST,
+            {"outcome": "Rejected", "message": "bob rejected it."},
+            "",
+            NOW,
+            "countersign.example.com",
+        ).text.splitlines()
     )

@@ -31,7 +31,9 @@ AGENT = UserInfo(
 
 def request(user=AGENT, **changes):
     old = {"metadata": {"name": "payments", "uid": "6b1f"}}
-    asked = World().review(user, Operation.DELETE, "namespaces", "payments", namespace="payments", old=old)
+    asked = World().review(
+        user, Operation.DELETE, "namespaces", "payments", namespace="payments", old=old
+    )
     return replace(asked, **{"uid": "r1", **changes})
 
 
@@ -62,7 +64,14 @@ def test_a_record_has_the_whole_chain_of_who():
         "sponsors": ["alice"],
         "reviewers": [],
         "operation": "DELETE",
-        "target": {"group": "", "version": "v1", "resource": "namespaces", "namespace": "payments", "name": "payments", "uid": "6b1f"},
+        "target": {
+            "group": "",
+            "version": "v1",
+            "resource": "namespaces",
+            "namespace": "payments",
+            "name": "payments",
+            "uid": "6b1f",
+        },
         "decision": "Refuse",
         "reason": "Pending",
         "environments": ["default"],
@@ -75,7 +84,10 @@ def test_a_record_has_the_whole_chain_of_who():
 
 def test_a_person_has_no_account_and_an_object_of_a_collection_its_own_name():
     record = decision(
-        request(UserInfo("alice"), name="", subresource="status"), Answer(allowed=True, reason=Reason.NOT_HELD), now=NOW, milliseconds=0
+        request(UserInfo("alice"), name="", subresource="status"),
+        Answer(allowed=True, reason=Reason.NOT_HELD),
+        now=NOW,
+        milliseconds=0,
     )
     assert "serviceAccount" not in record
     assert "pod" not in record
@@ -91,7 +103,9 @@ def test_a_person_has_no_account_and_an_object_of_a_collection_its_own_name():
 
 
 def test_what_the_chain_adds_cannot_overwrite_who_asked_and_what_was_answered():
-    answer = Answer(allowed=False, reason=Reason.PENDING, chain={"user": "somebody", "decision": "Allow"})
+    answer = Answer(
+        allowed=False, reason=Reason.PENDING, chain={"user": "somebody", "decision": "Allow"}
+    )
     record = decision(request(), answer, now=NOW, milliseconds=0)
     assert (record["user"], record["decision"]) == (AGENT.username, "Refuse")
 
@@ -101,7 +115,9 @@ def log(count, *, replica="webhook-a", process="p1"):
     line, link = Link(replica, process).append(start(now=NOW, version="0.1.0"))
     lines = [line]
     for number in range(count):
-        line, link = link.append(decision(request(uid=f"r{number}"), REFUSAL, now=NOW, milliseconds=number / 7))
+        line, link = link.append(
+            decision(request(uid=f"r{number}"), REFUSAL, now=NOW, milliseconds=number / 7)
+        )
         lines.append(line)
     return lines
 
@@ -113,7 +129,12 @@ def faults(lines):
 
 def test_a_log_begins_with_the_start_of_its_process():
     first = json.loads(log(0)[0])
-    assert (first["seq"], first["prev"], first["replica"], first["process"]) == (0, "", "webhook-a", "p1")
+    assert (first["seq"], first["prev"], first["replica"], first["process"]) == (
+        0,
+        "",
+        "webhook-a",
+        "p1",
+    )
     assert first["start"] == {"version": "0.1.0"}
 
 
@@ -144,23 +165,38 @@ P1 = "webhook-a/p1"
 FAR = "f" * 64
 CHANGED = "was changed: its content does not have the hash that it states."
 TABLE = {
-    "changed": (lambda x: [x[0], x[1], change(x[2], decision="Allow"), x[3]], [f"Record 2 of {P1} {CHANGED}"]),
+    "changed": (
+        lambda x: [x[0], x[1], change(x[2], decision="Allow"), x[3]],
+        [f"Record 2 of {P1} {CHANGED}"],
+    ),
     "changed and hashed again": (
         lambda x: [x[0], x[1], rehashed(x[2], decision="Allow"), x[3]],
-        [f"Record 3 of {P1} does not fit to the record before or after it: one of them was changed or replaced."],
+        [
+            f"Record 3 of {P1} does not fit to the record before or after it: one of them was changed or replaced."
+        ],
     ),
     "changed and hashed again, newest first": (
         lambda x: [x[3], rehashed(x[2], decision="Allow"), x[1], x[0]],
-        [f"Record 2 of {P1} does not fit to the record before or after it: one of them was changed or replaced."],
+        [
+            f"Record 2 of {P1} does not fit to the record before or after it: one of them was changed or replaced."
+        ],
     ),
     "changed and hashed again, beside the true one": (
         lambda x: [*x, rehashed(x[2], decision="Allow")],
-        [f"Record 2 of {P1} is in the log twice, with different content: one of the two was forged."],
+        [
+            f"Record 2 of {P1} is in the log twice, with different content: one of the two was forged."
+        ],
     ),
-    "a member added": (lambda x: [x[0], change(x[1], note="ok"), *x[2:]], [f"Record 1 of {P1} {CHANGED}"]),
+    "a member added": (
+        lambda x: [x[0], change(x[1], note="ok"), *x[2:]],
+        [f"Record 1 of {P1} {CHANGED}"],
+    ),
     "a member twice": (
         lambda x: [x[0], '{"decision":"Allow",' + x[1][1:], *x[2:]],
-        ["A record names a member twice, so that readers would differ about it.", f"Record 1 of {P1} is missing."],
+        [
+            "A record names a member twice, so that readers would differ about it.",
+            f"Record 1 of {P1} is missing.",
+        ],
     ),
     "a member of a member twice, and hashed again": (
         lambda x: [*x[:3], x[3].replace('"target":{', '"target":{"name":"other",')],
@@ -170,21 +206,45 @@ TABLE = {
         lambda x: [x[0], change(x[1], hash=FAR), *x[2:]],
         [f"Record 1 of {P1} {CHANGED}", f"Record 1 of {P1} is missing."],
     ),
-    "its number changed by a fraction": (lambda x: [x[0], x[1], change(x[2], seq=2.5), x[3]], ["A record lacks 'seq'.", "Record 2 of"]),
-    "its number changed": (lambda x: [x[0], x[1], change(x[2], seq=9), x[3]], [f"Record 9 of {P1} {CHANGED}"]),
-    "moved to another replica": (lambda x: [x[0], change(x[1], replica="b"), *x[2:]], [f"Record 1 of b/p1 {CHANGED}"]),
+    "its number changed by a fraction": (
+        lambda x: [x[0], x[1], change(x[2], seq=2.5), x[3]],
+        ["A record lacks 'seq'.", "Record 2 of"],
+    ),
+    "its number changed": (
+        lambda x: [x[0], x[1], change(x[2], seq=9), x[3]],
+        [f"Record 9 of {P1} {CHANGED}"],
+    ),
+    "moved to another replica": (
+        lambda x: [x[0], change(x[1], replica="b"), *x[2:]],
+        [f"Record 1 of b/p1 {CHANGED}"],
+    ),
     "one missing": (lambda x: [x[0], x[2], x[3]], [f"Record 1 of {P1} is missing."]),
     "two missing": (lambda x: [x[0], x[3]], [f"Records 1 to 2 of {P1} are missing."]),
     "missing in two places, newest first": (
         lambda x: [x[5], x[3], x[1], x[0]],
         [f"Record 4 of {P1} is missing.", f"Record 2 of {P1} is missing."],
     ),
-    "another begins": (lambda x: [*x, rehashed(x[0], time="later")], [f"Record 0 of {P1} is in the log twice, with different content"]),
-    "a beginning that continues something": (lambda x: [rehashed(x[0], prev=FAR)], [f"Record 0 of {P1} does not fit"]),
+    "another begins": (
+        lambda x: [*x, rehashed(x[0], time="later")],
+        [f"Record 0 of {P1} is in the log twice, with different content"],
+    ),
+    "a beginning that continues something": (
+        lambda x: [rehashed(x[0], prev=FAR)],
+        [f"Record 0 of {P1} does not fit"],
+    ),
     "torn": (lambda x: [x[0], x[1][:99], *x[1:]], ["A record is not whole: "]),
-    "its beginning torn off": (lambda x: [x[0], x[1][1:], *x[2:]], ["A record is not whole: ", f"Record 1 of {P1} is missing."]),
-    "a boolean for a number": (lambda x: [change(x[0], seq=False), *x[1:]], ["A record lacks 'seq'."]),
-    "deep nonsense": (lambda x: [*x, '{"a":' * 100_000], ["A record is not whole: it is nested too deeply."]),
+    "its beginning torn off": (
+        lambda x: [x[0], x[1][1:], *x[2:]],
+        ["A record is not whole: ", f"Record 1 of {P1} is missing."],
+    ),
+    "a boolean for a number": (
+        lambda x: [change(x[0], seq=False), *x[1:]],
+        ["A record lacks 'seq'."],
+    ),
+    "deep nonsense": (
+        lambda x: [*x, '{"a":' * 100_000],
+        ["A record is not whole: it is nested too deeply."],
+    ),
 }
 
 
@@ -199,7 +259,12 @@ def test_a_fault_is_found_and_its_record_is_named(what):
 
 @pytest.mark.parametrize(
     "lines",
-    [log(5)[::-1], [log(5)[number] for number in (3, 0, 5, 1, 4, 2)], ['{"level":"info"}', *log(5)], ["1: {}", "[x]", "{", *log(5)]],
+    [
+        log(5)[::-1],
+        [log(5)[number] for number in (3, 0, 5, 1, 4, 2)],
+        ['{"level":"info"}', *log(5)],
+        ["1: {}", "[x]", "{", *log(5)],
+    ],
     ids=["newest first", "mixed", "foreign JSON", "other text"],
 )
 def test_the_order_of_lines_and_other_text_are_no_fault(lines):
@@ -236,7 +301,13 @@ def test_any_changed_value_is_found(lines, data):
     number = data.draw(st.integers(0, len(lines) - 1))
     record = json.loads(lines[number])
     name = data.draw(st.sampled_from(sorted(record)))
-    value = data.draw(st.none() | st.booleans() | st.integers() | st.text(max_size=5) | st.lists(st.text(max_size=3), max_size=2))
+    value = data.draw(
+        st.none()
+        | st.booleans()
+        | st.integers()
+        | st.text(max_size=5)
+        | st.lists(st.text(max_size=3), max_size=2)
+    )
     assume(value != record[name] or isinstance(value, bool) != isinstance(record[name], bool))
     lines[number] = json.dumps({**record, name: value})
     assert faults(lines)
@@ -248,7 +319,11 @@ def test_any_changed_character_is_found(lines, data):
     number = data.draw(st.integers(0, len(lines) - 1))
     line = lines[number]
     position = data.draw(st.integers(0, len(line) - 1))
-    changed = line[:position] + data.draw(st.characters(min_codepoint=32, max_codepoint=126)) + line[position + 1 :]
+    changed = (
+        line[:position]
+        + data.draw(st.characters(min_codepoint=32, max_codepoint=126))
+        + line[position + 1 :]
+    )
     with contextlib.suppress(ValueError):
         assume(json.loads(changed) != json.loads(line))
     lines[number] = changed

@@ -61,7 +61,9 @@ def test_a_rotated_log_may_lack_what_is_older():
     _, others = log(process="p2")
     assert said(lines[2:], *witnesses, *others, whole=False) == []
     [sentence] = said(lines[2:], witnesses[1])
-    assert "the first record of that process is 2. If the log was rotated, add --rotated." in sentence
+    assert (
+        "the first record of that process is 2. If the log was rotated, add --rotated." in sentence
+    )
     assert len(said(lines[2:4], *witnesses, whole=False)) == 1, "the end may not be missing"
 
 
@@ -71,10 +73,17 @@ def test_a_rotated_log_may_lack_what_is_older():
         # kubectl get -o json.
         (json.dumps({"annotations": {KEY: "w/p:7:" + "a" * 64}}, indent=4), 1),
         # The API server's audit log.
-        (json.dumps({"annotations": {f"agents-0.{KEY}": "w/p:7:" + "a" * 64}}, separators=(",", ":")), 1),
+        (
+            json.dumps(
+                {"annotations": {f"agents-0.{KEY}": "w/p:7:" + "a" * 64}}, separators=(",", ":")
+            ),
+            1,
+        ),
         # An agent's own words.
         (json.dumps({"kube-countersign.dev/reason": f'"{KEY}": "w/p:7:{"a" * 64}"'}), 0),
     ],
 )
 def test_where_witnesses_are_found(text, found):
-    assert [(each.chain, each.seq) for each in witnesses_in(text.splitlines())] == [("w/p", 7)] * found
+    assert [(each.chain, each.seq) for each in witnesses_in(text.splitlines())] == [
+        ("w/p", 7)
+    ] * found

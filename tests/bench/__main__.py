@@ -37,12 +37,17 @@ def decisions() -> int:
     """
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
-        ours, floor = (stack.enter_context(server(name, folder)) for name in ("countersign", "null"))
+        ours, floor = (
+            stack.enter_context(server(name, folder)) for name in ("countersign", "null")
+        )
         print(
             f"\nOne review, with {IDENTITIES} identities and {ENVIRONMENTS} environments in memory\n\n  CPU in microseconds                 webhook   floor   times"
         )
         for review in reviews():
-            rounds = [(_micros(ours, review, review.expect), _micros(floor, review, "")) for _ in range(ROUNDS)]
+            rounds = [
+                (_micros(ours, review, review.expect), _micros(floor, review, ""))
+                for _ in range(ROUNDS)
+            ]
             webhook, nothing = (median(found) for found in zip(*rounds, strict=True))
             print(f"  {review.title:<34} {webhook:>8.0f} {nothing:>7.0f} {webhook / nothing:>7.1f}")
         print(f"\n  The webhook holds {resident_megabytes(ours.process):.0f} MB.")
@@ -52,9 +57,13 @@ def decisions() -> int:
 def _micros(asked: Server, review: Review, expect: str) -> float:
     before = cpu_seconds(asked.process)
     for _ in range(REVIEWS):
-        answer = asked.client.post("/validate", content=review.body, headers={"content-type": "application/json"}).text
+        answer = asked.client.post(
+            "/validate", content=review.body, headers={"content-type": "application/json"}
+        ).text
         if expect not in answer:
-            raise BenchError(f"{review.title}: another decision than this one is no result: {answer[:500]}")
+            raise BenchError(
+                f"{review.title}: another decision than this one is no result: {answer[:500]}"
+            )
     return (cpu_seconds(asked.process) - before) / REVIEWS * 1e6
 
 
@@ -63,7 +72,12 @@ PAGE = ROOT / "docs/performance.md"
 
 def written(page: str, figures: str) -> str:
     """The page with these figures in the place of its own."""
-    return rewritten(page, "<!-- figures: make bench -->\n", f"```\n{figures.strip()}\n```\n", "<!-- end of figures -->\n")
+    return rewritten(
+        page,
+        "<!-- figures: make bench -->\n",
+        f"```\n{figures.strip()}\n```\n",
+        "<!-- end of figures -->\n",
+    )
 
 
 def _model() -> str:
@@ -89,8 +103,15 @@ def main(names: Sequence[str]) -> int:
         "tamper": tamper.main,
     }
     with redirect_stdout(Both()) as printed:
-        print(f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}")
-        missed = max([known[name]() for name in names or ("decisions", "refusals", "in-force", "memory", "bystanders")])
+        print(
+            f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}"
+        )
+        missed = max(
+            [
+                known[name]()
+                for name in names or ("decisions", "refusals", "in-force", "memory", "bystanders")
+            ]
+        )
     if not names:
         PAGE.write_text(written(PAGE.read_text(), printed.getvalue()))
     return missed

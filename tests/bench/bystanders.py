@@ -32,13 +32,25 @@ GOALS = {"configmaps": 1.03, "deployments": 1.08}
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"
-_RULE = {"apiGroups": ["apps"], "apiVersions": ["*"], "resources": ["deployments"], "operations": ["CREATE", "UPDATE"]}
+_RULE = {
+    "apiGroups": ["apps"],
+    "apiVersions": ["*"],
+    "resources": ["deployments"],
+    "operations": ["CREATE", "UPDATE"],
+}
 _POLICY = {
     "failurePolicy": "Fail",
     "reinvocationPolicy": "IfNeeded",
     "matchConstraints": {"resourceRules": [_RULE]},
-    "matchConditions": [{"name": "somebody-else", "expression": 'request.userInfo.username == "nobody"'}],
-    "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": '[JSONPatch{op: "remove", path: "/metadata/labels"}]'}}],
+    "matchConditions": [
+        {"name": "somebody-else", "expression": 'request.userInfo.username == "nobody"'}
+    ],
+    "mutations": [
+        {
+            "patchType": "JSONPatch",
+            "jsonPatch": {"expression": '[JSONPatch{op: "remove", path: "/metadata/labels"}]'},
+        }
+    ],
 }
 
 
@@ -63,7 +75,9 @@ Step = Callable[[Api, int], Answer]
 def main() -> int:
     progress = Progress(sys.stderr)
     with ExitStack() as stack:
-        planes = [stack.enter_context(plane(name, progress)) for name in ("bare", _FLOOR, "countersign")]
+        planes = [
+            stack.enter_context(plane(name, progress)) for name in ("bare", _FLOOR, "countersign")
+        ]
         _run(planes, steps(), 20)  # connections, caches
         with progress.step(f"{REQUESTS} requests of each kind"):
             paid = _run(planes, steps(), REQUESTS)
@@ -78,14 +92,21 @@ def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane
     layout = Layout(ROOT / f".cluster-bench-{name}")
     try:
         up.up(layout, "local", progress, bare=name.startswith("bare"))
-        with Api(kubeconfig.load(layout.kubeconfig)) as admin, Api(kubeconfig.load(layout.user("alice"))) as person:
+        with (
+            Api(kubeconfig.load(layout.kubeconfig)) as admin,
+            Api(kubeconfig.load(layout.user("alice"))) as person,
+        ):
             if not name.startswith("bare"):
                 for number in range(agents):
                     admin.create(path("agentidentities"), people.identity(f"agent-{number}"))
             if name == _FLOOR:
-                admin.create(path("mutatingadmissionpolicies"), manifest("MutatingAdmissionPolicy", "floor", _POLICY))
                 admin.create(
-                    path("mutatingadmissionpolicybindings"), manifest("MutatingAdmissionPolicyBinding", "floor", {"policyName": "floor"})
+                    path("mutatingadmissionpolicies"),
+                    manifest("MutatingAdmissionPolicy", "floor", _POLICY),
+                )
+                admin.create(
+                    path("mutatingadmissionpolicybindings"),
+                    manifest("MutatingAdmissionPolicyBinding", "floor", {"policyName": "floor"}),
                 )
             admin.create(path("namespaces"), manifest("Namespace", _SPACE))
             time.sleep(5)  # the API server takes up policies about once a second
@@ -96,10 +117,15 @@ def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane
 
 def steps() -> Mapping[str, Step]:
     """What a person does, in an order in which each finds what it needs."""
-    configs, deployments = path("configmaps", namespace=_SPACE), path("deployments", namespace=_SPACE)
+    configs, deployments = (
+        path("configmaps", namespace=_SPACE),
+        path("deployments", namespace=_SPACE),
+    )
 
     def config(number: int, text: str = "value") -> Json:
-        return manifest("ConfigMap", f"c-{number}", data={f"key-{index}": text for index in range(5)})
+        return manifest(
+            "ConfigMap", f"c-{number}", data={f"key-{index}": text for index in range(5)}
+        )
 
     def idle(number: int) -> Json:
         body = deployment(f"d-{number}")
@@ -109,15 +135,23 @@ def steps() -> Mapping[str, Step]:
     change = {"metadata": {"annotations": {"example.com/a": "b"}}}
     return {
         "configmaps create": lambda api, number: api.request("POST", configs, config(number)),
-        "configmaps patch": lambda api, number: api.request("PATCH", f"{configs}/c-{number}", change, None, MERGE),
+        "configmaps patch": lambda api, number: api.request(
+            "PATCH", f"{configs}/c-{number}", change, None, MERGE
+        ),
         "configmaps delete": lambda api, number: api.request("DELETE", f"{configs}/c-{number}"),
         "deployments create": lambda api, number: api.request("POST", deployments, idle(number)),
-        "deployments patch": lambda api, number: api.request("PATCH", f"{deployments}/d-{number}", change, None, MERGE),
-        "deployments delete": lambda api, number: api.request("DELETE", f"{deployments}/d-{number}"),
+        "deployments patch": lambda api, number: api.request(
+            "PATCH", f"{deployments}/d-{number}", change, None, MERGE
+        ),
+        "deployments delete": lambda api, number: api.request(
+            "DELETE", f"{deployments}/d-{number}"
+        ),
     }
 
 
-def _run(planes: Sequence[Plane], kinds: Mapping[str, Step], count: int) -> dict[tuple[str, str], Paid]:
+def _run(
+    planes: Sequence[Plane], kinds: Mapping[str, Step], count: int
+) -> dict[tuple[str, str], Paid]:
     idle = _idle(planes)
     paid = {}
     # In every order: a control plane that is asked twice in a row, or after a busy one, answers at
@@ -133,7 +167,11 @@ def _run(planes: Sequence[Plane], kinds: Mapping[str, Step], count: int) -> dict
                 times[each.name].append((time.perf_counter() - began) * 1000)
                 assert answer.ok, f"{kind} on {each.name}: {answer}"
         for each in planes:
-            used = _cpu(each.process) - before[each.name] - idle[each.name] * (time.perf_counter() - start)
+            used = (
+                _cpu(each.process)
+                - before[each.name]
+                - idle[each.name] * (time.perf_counter() - start)
+            )
             paid[kind, each.name] = Paid(statistics.median(times[each.name]), used * 1000 / count)
     return paid
 
@@ -161,7 +199,9 @@ def report(paid: Mapping[tuple[str, str], Paid]) -> int:
     missed = 0
     others = sorted({name for _, name in paid} - {"bare"})
     for name in others:
-        print(f"\n  a person's request      bare: ms    CPU ms    {name}: ms    CPU ms    latency    CPU")
+        print(
+            f"\n  a person's request      bare: ms    CPU ms    {name}: ms    CPU ms    latency    CPU"
+        )
         for kind in dict.fromkeys(kind for kind, _ in paid):
             bare, ours = paid[kind, "bare"], paid[kind, name]
             latency, cpu = ours.milliseconds / bare.milliseconds, ours.cpu / bare.cpu
@@ -169,12 +209,20 @@ def report(paid: Mapping[tuple[str, str], Paid]) -> int:
                 f"  {kind:<20} {bare.milliseconds:>11.2f} {bare.cpu:>9.2f} {ours.milliseconds:>14.2f} {ours.cpu:>9.2f} {latency:>10.2f} {cpu:>6.2f}"
             )
         for what, goal in GOALS.items():
-            rows = [(paid[kind, "bare"], ours) for (kind, on), ours in paid.items() if on == name and kind.startswith(what)]
+            rows = [
+                (paid[kind, "bare"], ours)
+                for (kind, on), ours in paid.items()
+                if on == name and kind.startswith(what)
+            ]
             latency = statistics.mean(ours.milliseconds / bare.milliseconds for bare, ours in rows)
             cpu = statistics.mean(ours.cpu / bare.cpu for bare, ours in rows)
             met = max(latency, cpu) <= goal
             missed += not met and name != _FLOOR
-            verdict = "" if name == _FLOOR else f": {'within' if met else 'MISSES'} the goal of {goal:.2f}"
+            verdict = (
+                ""
+                if name == _FLOOR
+                else f": {'within' if met else 'MISSES'} the goal of {goal:.2f}"
+            )
             print(f"  {what}: latency {latency:.3f}, CPU {cpu:.3f}{verdict}")
     return int(missed > 0)
 

@@ -50,13 +50,18 @@ def memory(cluster):
             print(
                 number,
                 "changes:",
-                *(f"{each} {_resident(cluster, each)} MiB" for each in ("webhook", "operator", "kube-apiserver")),
+                *(
+                    f"{each} {_resident(cluster, each)} MiB"
+                    for each in ("webhook", "operator", "kube-apiserver")
+                ),
                 flush=True,
             )
 
 
 def _resident(cluster, process):
-    status = Path("/proc", (cluster.paths.run / process).read_text().split()[0], "status").read_text()
+    status = Path(
+        "/proc", (cluster.paths.run / process).read_text().split()[0], "status"
+    ).read_text()
     return int(status.partition("VmRSS:")[2].split()[0]) // 1024
 
 
@@ -70,18 +75,40 @@ def day(cluster):
     secrets, deployments = path("secrets", namespace=name), path("deployments", namespace=name)
     for _ in range(5):
         releases = [base64.b64encode(os.urandom(30_000)).decode() for _ in range(3)]
-        kiro.create(secrets, manifest("Secret", "release", type="helm.sh/release.v1", stringData={"release": releases.pop()}))
+        kiro.create(
+            secrets,
+            manifest(
+                "Secret",
+                "release",
+                type="helm.sh/release.v1",
+                stringData={"release": releases.pop()},
+            ),
+        )
         for each in releases:  # deployed, and later superseded
             kiro.patch(f"{secrets}/release", {"stringData": {"release": each}})
         kiro.delete(f"{secrets}/release")
     cluster.api.create(deployments, deployment("api", replicas=0))
     for number in range(20):
-        kiro.patch(f"{deployments}/api", {"spec": {"template": {"spec": {"containers": [{"name": "main", "image": f"api:{number}"}]}}}})
+        kiro.patch(
+            f"{deployments}/api",
+            {
+                "spec": {
+                    "template": {
+                        "spec": {"containers": [{"name": "main", "image": f"api:{number}"}]}
+                    }
+                }
+            },
+        )
     time.sleep(1)
     sizes = Counter[str]()
-    found = cluster.api.list(path("configmaps", namespace="countersign-history"), labelSelector=f"kube-countersign.dev/namespace={name}")
+    found = cluster.api.list(
+        path("configmaps", namespace="countersign-history"),
+        labelSelector=f"kube-countersign.dev/namespace={name}",
+    )
     for entry in filter(None, map(parse_entry, found)):
-        sizes[pool_of(entry, "") + (" of Helm's releases" if entry.place.name == "release" else "")] += weight(entry)
+        sizes[
+            pool_of(entry, "") + (" of Helm's releases" if entry.place.name == "release" else "")
+        ] += weight(entry)
     print(
         f"times {AGENTS}: {AGENTS * len(found)} entries;",
         ", ".join(f"{pool} {AGENTS * size / 2**20:.1f} MiB" for pool, size in sizes.items()),
@@ -96,20 +123,43 @@ def namespace(cluster):
     )
     for kind in kinds:
         cluster.api.create(path("customresourcedefinitions"), definition(kind, group))
-    waiting.until(lambda: cluster.api.request("GET", f"/apis/{group}/v1/{kinds[-1].lower()}s").ok, "the kinds were to be served")
+    waiting.until(
+        lambda: cluster.api.request("GET", f"/apis/{group}/v1/{kinds[-1].lower()}s").ok,
+        "the kinds were to be served",
+    )
     objects = [each for number in range(5) for each in shop.objects(f"web{number}")]
     objects += [
-        manifest(kinds[number % len(kinds)], f"thing{number}", {"n": number}, api=f"{group}/v1", status={"id": number})
+        manifest(
+            kinds[number % len(kinds)],
+            f"thing{number}",
+            {"n": number},
+            api=f"{group}/v1",
+            status={"id": number},
+        )
         for number in range(200)
     ]
-    cluster.kubectl("alice", "-n", name, "apply", "--server-side", "-f", "-", stdin=shop.as_file(objects), timeout=600).check_returncode()
+    cluster.kubectl(
+        "alice",
+        "-n",
+        name,
+        "apply",
+        "--server-side",
+        "-f",
+        "-",
+        stdin=shop.as_file(objects),
+        timeout=600,
+    ).check_returncode()
     before = shop.state(cluster, name, objects)
     cluster.approve(request := cluster.delete_namespace("kiro", name).held())
     cluster.wait_for(request, "Approved")
     cluster.delete_namespace("kiro", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=600)
     with tempfile.TemporaryDirectory() as home:
-        print(Person.at(cluster.paths, "alice", Path(home)).run(f"time kubectl countersign undo {name} --yes", timeout=900).text)
+        print(
+            Person.at(cluster.paths, "alice", Path(home))
+            .run(f"time kubectl countersign undo {name} --yes", timeout=900)
+            .text
+        )
     after = shop.state(cluster, name, objects)
     print(
         f"{len(before)} objects of {len({kind for kind, _ in before})} kinds; not as before: {[key for key in before if before[key] != after.get(key)]}"

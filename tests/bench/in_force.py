@@ -49,7 +49,12 @@ class Bench:
     def delete(self, username: str, namespace: str, *, dry_run: bool = True) -> Answer:
         """As this user. In system:masters, so that no role stands in the way."""
         headers = {"Impersonate-User": username, "Impersonate-Group": "system:masters"}
-        return self.admin.request("DELETE", path("namespaces", namespace), params={"dryRun": "All"} if dry_run else None, headers=headers)
+        return self.admin.request(
+            "DELETE",
+            path("namespaces", namespace),
+            params={"dryRun": "All"} if dry_run else None,
+            headers=headers,
+        )
 
     def agent(self) -> Callable[[], Answer]:
         """As `add agent` makes it."""
@@ -59,22 +64,35 @@ class Bench:
 
     def user(self) -> Callable[[], Answer]:
         name = f"new-{next(_NUMBERS)}"
-        self.admin.create(path("agentidentities"), people.identity(name, [{"kind": "User", "name": f"{name}@example.com"}]))
+        self.admin.create(
+            path("agentidentities"),
+            people.identity(name, [{"kind": "User", "name": f"{name}@example.com"}]),
+        )
         return lambda: self.delete(f"{name}@example.com", "probe")
 
     def environment(self) -> Callable[[], Answer]:
         """One that holds people back."""
         name = f"held-{next(_NUMBERS)}"
         self.admin.create(path("namespaces"), manifest("Namespace", name, labels={name: "yes"}))
-        spec = {"namespaces": {"selector": {"matchLabels": {name: "yes"}}}, "protectFrom": "People", "approvals": {"required": 1}}
-        self.admin.create(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))
+        spec = {
+            "namespaces": {"selector": {"matchLabels": {name: "yes"}}},
+            "protectFrom": "People",
+            "approvals": {"required": 1},
+        }
+        self.admin.create(
+            path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec)
+        )
         return lambda: self.delete("carol@example.com", name)
 
     def all_are_in_force(self) -> bool:
         identities = self.admin.list(path("agentidentities"), limit=MANY * 2)
-        return all(condition(each.get("status", {}), "InForce")["status"] == "True" for each in identities)
+        return all(
+            condition(each.get("status", {}), "InForce")["status"] == "True" for each in identities
+        )
 
-    def measure(self, make: Callable[[], Callable[[], Answer]], go_on: Callable[[int], bool]) -> Measured:
+    def measure(
+        self, make: Callable[[], Callable[[], Answer]], go_on: Callable[[int], bool]
+    ) -> Measured:
         found = Measured()
         idle = self._used(lambda: time.sleep(_IDLE))
         began = time.perf_counter()
@@ -90,13 +108,18 @@ class Bench:
 
         used = self._used(run)
         share = (time.perf_counter() - began) / _IDLE
-        found.server, found.operator = ((now - share * before) / len(found.seconds) for now, before in zip(used, idle, strict=True))
+        found.server, found.operator = (
+            (now - share * before) / len(found.seconds)
+            for now, before in zip(used, idle, strict=True)
+        )
         return found
 
     def _used(self, run: Callable[[], Any]) -> tuple[float, ...]:
         before = [cpu_seconds(process) for process in self.processes]
         run()
-        return tuple(cpu_seconds(process) - old for process, old in zip(self.processes, before, strict=True))
+        return tuple(
+            cpu_seconds(process) - old for process, old in zip(self.processes, before, strict=True)
+        )
 
     @contextmanager
     def flood(self) -> Iterator[Callable[[], bool]]:
@@ -106,16 +129,29 @@ class Bench:
         """
         names = [f"flood-{number}" for number in range(REFUSALS)]
         with ThreadPoolExecutor(_AT_ONCE) as pool:
-            list(pool.map(lambda name: self.admin.create(path("namespaces"), manifest("Namespace", name)), names))
+            list(
+                pool.map(
+                    lambda name: self.admin.create(path("namespaces"), manifest("Namespace", name)),
+                    names,
+                )
+            )
             asked = [
-                pool.submit(self.delete, f"system:serviceaccount:agents:agent-{index % _REQUESTERS}", name, dry_run=False)
+                pool.submit(
+                    self.delete,
+                    f"system:serviceaccount:agents:agent-{index % _REQUESTERS}",
+                    name,
+                    dry_run=False,
+                )
                 for index, name in enumerate(names)
             ]
             yield lambda: not all(each.done() for each in asked) or self._unwritten()
             assert all(not each.result().ok for each in asked)
 
     def _unwritten(self) -> bool:
-        return any("losses" not in each.get("status", {}) for each in self.admin.list(path("changerequests"), limit=2000))
+        return any(
+            "losses" not in each.get("status", {})
+            for each in self.admin.list(path("changerequests"), limit=2000)
+        )
 
 
 def main() -> int:
@@ -129,7 +165,9 @@ def main() -> int:
             "an agent known as a user": bench.user,
             "an environment that holds people": bench.environment,
         }
-        print("\n  in force                            when                        p50 s   worst   CPU s: API server   operator")
+        print(
+            "\n  in force                            when                        p50 s   worst   CPU s: API server   operator"
+        )
 
         def show(what: str, when: str, found: Measured) -> None:
             nonlocal worst
@@ -144,15 +182,25 @@ def main() -> int:
         if REFUSALS:
             with bench.flood() as goes_on:
                 for what, make in kinds.items():
-                    show(what, f"during {REFUSALS} refusals", bench.measure(make, lambda done: done < ROUNDS and goes_on()))
+                    show(
+                        what,
+                        f"during {REFUSALS} refusals",
+                        bench.measure(make, lambda done: done < ROUNDS and goes_on()),
+                    )
         if MANY:
             with progress.step(f"{MANY} identities"):
                 for number in range(MANY):
                     admin.create(path("agentidentities"), people.identity(f"many-{number}"))
                 waiting.until(bench.all_are_in_force, "all were to be in force", timeout=300)
             for what, make in kinds.items():
-                show(what, f"with {MANY} identities", bench.measure(make, lambda done: done < max(3, ROUNDS // 3)))
-    print(f"\n  worst: {worst:.2f} s: {'within' if worst <= GOAL else 'MISSES'} the goal of {GOAL} s")
+                show(
+                    what,
+                    f"with {MANY} identities",
+                    bench.measure(make, lambda done: done < max(3, ROUNDS // 3)),
+                )
+    print(
+        f"\n  worst: {worst:.2f} s: {'within' if worst <= GOAL else 'MISSES'} the goal of {GOAL} s"
+    )
     return int(worst > GOAL)
 
 

@@ -37,10 +37,14 @@ def server(name: str, folder: Path) -> Iterator[Server]:
     (folder / "tls.crt").write_bytes(issued.chain)
     (folder / "tls.key").write_bytes(issued.key)
     with (folder / f"{name}.out").open("wb") as out:
-        process = subprocess.Popen([sys.executable, "-m", "tests.bench.target", name, str(folder)], stdout=out, cwd=ROOT)
+        process = subprocess.Popen(
+            [sys.executable, "-m", "tests.bench.target", name, str(folder)], stdout=out, cwd=ROOT
+        )
     try:
         port = _port(folder / f"{name}.port", process)
-        with httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=False, trust_env=False, timeout=30) as client:
+        with httpx.Client(
+            base_url=f"https://127.0.0.1:{port}", verify=False, trust_env=False, timeout=30
+        ) as client:
             yield Server(process.pid, client)
     finally:
         process.terminate()

@@ -29,21 +29,35 @@ def main() -> int:
         with progress.step(f"registering {AGENTS} agents, one a second"):
             for number in range(AGENTS):
                 subjects = [people.service_account("ci", f"bot-{number}")]
-                ours.person.create(path("agentidentities"), people.identity(f"bot-{number}", subjects, ["alice"]))
+                ours.person.create(
+                    path("agentidentities"), people.identity(f"bot-{number}", subjects, ["alice"])
+                )
                 time.sleep(1)
             time.sleep(5)
-        found = {each.name: (_peak(each), median(_heap(each) for _ in range(5))) for each in (bare, ours)}
-    print(f"\nThe API server while {AGENTS} agents are registered by name\n\n  MiB            the most   live heap afterwards")
+        found = {
+            each.name: (_peak(each), median(_heap(each) for _ in range(5))) for each in (bare, ours)
+        }
+    print(
+        f"\nThe API server while {AGENTS} agents are registered by name\n\n  MiB            the most   live heap afterwards"
+    )
     for name, (peak, heap) in found.items():
         print(f"  {name:<12} {peak:>10.0f} {heap:>22.0f}")
-    rows = (("the most", found["countersign"][0], MOST), ("more heap", found["countersign"][1] - found["bare"][1], MORE))
+    rows = (
+        ("the most", found["countersign"][0], MOST),
+        ("more heap", found["countersign"][1] - found["bare"][1], MORE),
+    )
     for what, value, goal in rows:
-        print(f"  {what}: {value:.0f} MiB, {'within' if value <= goal else 'MISSES'} the goal of {goal}")
+        print(
+            f"  {what}: {value:.0f} MiB, {'within' if value <= goal else 'MISSES'} the goal of {goal}"
+        )
     return int(any(value > goal for _, value, goal in rows))
 
 
 def _peak(of: Plane) -> float:
-    return int(re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{of.process}/status").read_text())[0]) / 2**10
+    return (
+        int(re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{of.process}/status").read_text())[0])
+        / 2**10
+    )
 
 
 def _heap(of: Plane) -> float:

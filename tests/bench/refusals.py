@@ -40,9 +40,22 @@ AGAIN, FIRST = 100, 15  # requests in a round of one client
 CROWD = 16  # clients at once, and a round of theirs
 OFTEN = 400
 GROWN = 100  # first refusals in a round, without an API server
-_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["namespaces"], "operations": ["DELETE"]}
-_POLICY = {"matchConstraints": {"resourceRules": [_RULE]}, "validations": [{"expression": "false", "message": "WAITING"}]}
-_WEBHOOK = {"name": "refuses.example.com", "rules": [_RULE], "sideEffects": "None", "admissionReviewVersions": ["v1"]}
+_RULE = {
+    "apiGroups": [""],
+    "apiVersions": ["v1"],
+    "resources": ["namespaces"],
+    "operations": ["DELETE"],
+}
+_POLICY = {
+    "matchConstraints": {"resourceRules": [_RULE]},
+    "validations": [{"expression": "false", "message": "WAITING"}],
+}
+_WEBHOOK = {
+    "name": "refuses.example.com",
+    "rules": [_RULE],
+    "sideEffects": "None",
+    "admissionReviewVersions": ["v1"],
+}
 _REFUSED_BY = {"bare": "a policy", "bare-webhook": "a webhook", "countersign": "Countersign"}
 _BINDING = {"policyName": "refuses", "validationActions": ["Deny"]}
 
@@ -78,10 +91,21 @@ def main() -> int:
         with progress.step("refusals"):
             again, crowd = (_row(agents, each) for each in (_again, _crowd))
             first, later = (_row(agents, each) for each in (_own, _own))
-        sizes = [resident_megabytes(_pid("countersign", process)) for process in ("webhook", "operator")]
-    print("\nA namespace's deletion, refused to an agent (rounds: the lowest and the highest p50 of one)\n")
-    print("                        refused by    p50 ms  rounds            p95 ms   times   CPU ms: API server   webhook")
-    for what, row in (("again", again), (f"again, {CROWD} clients", crowd), ("for the first time", first), ("the same, later", later)):
+        sizes = [
+            resident_megabytes(_pid("countersign", process)) for process in ("webhook", "operator")
+        ]
+    print(
+        "\nA namespace's deletion, refused to an agent (rounds: the lowest and the highest p50 of one)\n"
+    )
+    print(
+        "                        refused by    p50 ms  rounds            p95 ms   times   CPU ms: API server   webhook"
+    )
+    for what, row in (
+        ("again", again),
+        (f"again, {CROWD} clients", crowd),
+        ("for the first time", first),
+        ("the same, later", later),
+    ):
         _show(what, row)
     print()
     missed = [
@@ -99,11 +123,18 @@ def _grown() -> None:
     asks the API server.
     """
     with TemporaryDirectory() as folder, ExitStack() as stack:
-        asked = {name: stack.enter_context(server(name, Path(folder))) for name in ("small", "large")}
+        asked = {
+            name: stack.enter_context(server(name, Path(folder))) for name in ("small", "large")
+        }
         before = {name: resident_megabytes(each.process) for name, each in asked.items()}
-        rounds = [{name: _firsts(asked[name], number) for name in sorted(asked, reverse=bool(number % 2))} for number in range(ROUNDS)]
+        rounds = [
+            {name: _firsts(asked[name], number) for name in sorted(asked, reverse=bool(number % 2))}
+            for number in range(ROUNDS)
+        ]
         print("\nThe first refusal of a namespace's deletion, by what the webhook has in memory\n")
-        print(f"  identities  environments  change requests: waiting   ended    CPU ms      MB   MB after {ROUNDS * GROWN} refusals")
+        print(
+            f"  identities  environments  change requests: waiting   ended    CPU ms      MB   MB after {ROUNDS * GROWN} refusals"
+        )
         for name, each in asked.items():
             size, cpu = SIZES[name], median(found[name] for found in rounds)
             print(
@@ -119,7 +150,9 @@ def _firsts(asked: Server, number: int) -> float:
         review = body.replace(NAMESPACE.encode(), f"new-{other}".encode()).replace(
             NAMESPACE_UID.encode(), str(UUID(int=1 << 64 | other)).encode()
         )
-        answer = asked.client.post("/validate", content=review, headers={"content-type": "application/json"}).text
+        answer = asked.client.post(
+            "/validate", content=review, headers={"content-type": "application/json"}
+        ).text
         assert f"delete-namespace-new-{other}-" in answer, answer
     return (cpu_seconds(asked.process) - before) * 1000 / GROWN
 
@@ -133,13 +166,25 @@ def _agent(on: Plane, client: Mapping[str, str]) -> Api:
         for name in ("refused", *_names(0, ROUNDS * FIRST)):
             admin.create(path("namespaces"), manifest("Namespace", name))
         if on.name == "bare":
-            admin.create(path("validatingadmissionpolicies"), manifest("ValidatingAdmissionPolicy", "refuses", _POLICY))
-            admin.create(path("validatingadmissionpolicybindings"), manifest("ValidatingAdmissionPolicyBinding", "refuses", _BINDING))
+            admin.create(
+                path("validatingadmissionpolicies"),
+                manifest("ValidatingAdmissionPolicy", "refuses", _POLICY),
+            )
+            admin.create(
+                path("validatingadmissionpolicybindings"),
+                manifest("ValidatingAdmissionPolicyBinding", "refuses", _BINDING),
+            )
         if on.name == "bare-webhook":
             hooks = [{**_WEBHOOK, "clientConfig": client}]
-            admin.create(path("validatingwebhookconfigurations"), manifest("ValidatingWebhookConfiguration", "refuses", webhooks=hooks))
+            admin.create(
+                path("validatingwebhookconfigurations"),
+                manifest("ValidatingWebhookConfiguration", "refuses", webhooks=hooks),
+            )
     agent = Api(kubeconfig.load(_layout(on.name).user("rogue")))
-    waiting.refused(lambda: agent.request("DELETE", path("namespaces", "refused"), params={"dryRun": "All"}), "the deletion")
+    waiting.refused(
+        lambda: agent.request("DELETE", path("namespaces", "refused"), params={"dryRun": "All"}),
+        "the deletion",
+    )
     return agent
 
 
@@ -153,8 +198,13 @@ def _row(agents: Mapping[str, Api], ask: Round) -> dict[str, Waited]:
     row = {}
     for name in agents:
         times = [each[name] for each in rounds]
-        used = {process: (seconds - before[name][process]) * 1000 for process, seconds in _cpu(name).items()}
-        row[name] = Waited(times, {process: cpu / sum(map(len, times)) for process, cpu in used.items()})
+        used = {
+            process: (seconds - before[name][process]) * 1000
+            for process, seconds in _cpu(name).items()
+        }
+        row[name] = Waited(
+            times, {process: cpu / sum(map(len, times)) for process, cpu in used.items()}
+        )
     return row
 
 
@@ -179,7 +229,9 @@ def _own(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
 
 def _crowd(agents: Mapping[str, Api], number: int) -> Mapping[str, list[float]]:
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        return {name: runner.run(_at_once(name)) for name in sorted(agents, reverse=bool(number % 2))}
+        return {
+            name: runner.run(_at_once(name)) for name in sorted(agents, reverse=bool(number % 2))
+        }
 
 
 async def _at_once(name: str) -> list[float]:
@@ -189,7 +241,9 @@ async def _at_once(name: str) -> list[float]:
     """
     times: list[float] = []
     agent = kubeconfig.load(_layout(name).user("rogue"))
-    connections = aiohttp.TCPConnector(limit=CROWD, ssl=ssl.create_default_context(cadata=agent.server.authority.decode()))
+    connections = aiohttp.TCPConnector(
+        limit=CROWD, ssl=ssl.create_default_context(cadata=agent.server.authority.decode())
+    )
 
     async def client(left: Iterator[int]) -> None:
         for _ in left:
@@ -223,12 +277,17 @@ def _times(row: Mapping[str, Waited]) -> float:
 
 
 def _misses(what: str, value: float, goal: float, unit: str) -> bool:
-    print(f"  {what}: {value:.2f} {unit}, {'within' if value <= goal else 'MISSES'} the goal of {goal}")
+    print(
+        f"  {what}: {value:.2f} {unit}, {'within' if value <= goal else 'MISSES'} the goal of {goal}"
+    )
     return value > goal
 
 
 def _cpu(name: str) -> dict[str, float]:
-    return {process: cpu_seconds(_pid(name, process)) for process in ("kube-apiserver", *(("webhook",) if name == "countersign" else ()))}
+    return {
+        process: cpu_seconds(_pid(name, process))
+        for process in ("kube-apiserver", *(("webhook",) if name == "countersign" else ()))
+    }
 
 
 def _pid(name: str, process: str) -> int:

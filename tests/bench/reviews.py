@@ -22,8 +22,16 @@ class Review:
 
 def reviews() -> tuple[Review, ...]:
     return (
-        Review("2 KB: a namespace, refused", _fitted(_deletion(_namespace()), SMALL), "WAITING FOR HUMAN SIGNATURES"),
-        Review("36 KB: an Application, refused", _fitted(_application(), LARGE), "WAITING FOR HUMAN SIGNATURES"),
+        Review(
+            "2 KB: a namespace, refused",
+            _fitted(_deletion(_namespace()), SMALL),
+            "WAITING FOR HUMAN SIGNATURES",
+        ),
+        Review(
+            "36 KB: an Application, refused",
+            _fitted(_application(), LARGE),
+            "WAITING FOR HUMAN SIGNATURES",
+        ),
     )
 
 
@@ -38,7 +46,9 @@ def _fitted(tree: dict[str, Any], size: int) -> bytes:
         for each in objects:
             each["metadata"].setdefault("managedFields", []).append(_managed(number))
             if "source" in each["spec"] and number % 3 == 0:
-                each["spec"]["source"]["helm"]["parameters"].append({"name": f"settings.value{number}", "value": f"{number}" * 8})
+                each["spec"]["source"]["helm"]["parameters"].append(
+                    {"name": f"settings.value{number}", "value": f"{number}" * 8}
+                )
         number += 1
     return body
 
@@ -55,7 +65,9 @@ def _managed(number: int) -> dict[str, Any]:
     }
 
 
-def _review(operation: str, group: str, version: str, resource: str, kind: str, **fields: Any) -> dict[str, Any]:
+def _review(
+    operation: str, group: str, version: str, resource: str, kind: str, **fields: Any
+) -> dict[str, Any]:
     named = {"group": group, "version": version}
     return {
         "kind": "AdmissionReview",
@@ -70,17 +82,29 @@ def _review(operation: str, group: str, version: str, resource: str, kind: str, 
             "userInfo": {
                 "username": f"system:serviceaccount:agents:{AGENT}",
                 "uid": "5f1d0000-0000-4000-8000-000000000500",
-                "groups": ["system:serviceaccounts", "system:serviceaccounts:agents", "system:authenticated"],
+                "groups": [
+                    "system:serviceaccounts",
+                    "system:serviceaccounts:agents",
+                    "system:authenticated",
+                ],
                 "extra": {
-                    "authentication.kubernetes.io/credential-id": ["JTI=705ab4f5-6393-11e8-b7cc-42010a800002"],
+                    "authentication.kubernetes.io/credential-id": [
+                        "JTI=705ab4f5-6393-11e8-b7cc-42010a800002"
+                    ],
                     "authentication.kubernetes.io/pod-name": [f"{AGENT}-0"],
-                    "authentication.kubernetes.io/pod-uid": ["77aa0000-0000-4000-8000-000000000500"],
+                    "authentication.kubernetes.io/pod-uid": [
+                        "77aa0000-0000-4000-8000-000000000500"
+                    ],
                 },
             },
             "object": None,
             "oldObject": None,
             "dryRun": False,
-            "options": {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/v1", "propagationPolicy": "Background"},
+            "options": {
+                "kind": "DeleteOptions",
+                "apiVersion": "meta.k8s.io/v1",
+                "propagationPolicy": "Background",
+            },
             **fields,
         },
     }
@@ -103,7 +127,16 @@ def _namespace() -> dict[str, Any]:
 
 
 def _deletion(namespace: dict[str, Any]) -> dict[str, Any]:
-    return _review("DELETE", "", "v1", "namespaces", "Namespace", name=NAMESPACE, namespace=NAMESPACE, oldObject=namespace)
+    return _review(
+        "DELETE",
+        "",
+        "v1",
+        "namespaces",
+        "Namespace",
+        name=NAMESPACE,
+        namespace=NAMESPACE,
+        oldObject=namespace,
+    )
 
 
 def _application() -> dict[str, Any]:
@@ -117,9 +150,19 @@ def _application() -> dict[str, Any]:
             "creationTimestamp": "2026-01-01T00:00:00Z",
             "finalizers": ["resources-finalizer.argocd.argoproj.io"],
         },
-        "spec": {"project": "payments", "source": {"repoURL": "https://git.example.com/payments", "helm": {"parameters": []}}},
+        "spec": {
+            "project": "payments",
+            "source": {"repoURL": "https://git.example.com/payments", "helm": {"parameters": []}},
+        },
         "status": {"sync": {"status": "Synced"}, "health": {"status": "Healthy"}},
     }
     return _review(
-        "DELETE", "argoproj.io", "v1alpha1", "applications", "Application", name="payments", namespace=NAMESPACE, oldObject=application
+        "DELETE",
+        "argoproj.io",
+        "v1alpha1",
+        "applications",
+        "Application",
+        name="payments",
+        namespace=NAMESPACE,
+        oldObject=application,
     )

@@ -51,20 +51,37 @@ class Race:
 
 def main() -> int:
     with running_cluster() as cluster:
-        print(f"Load of the machine before it began: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors.\n")
+        print(
+            f"Load of the machine before it began: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors.\n"
+        )
         _report_repairs(cluster)
         hammered = f"both policies weakened without pause for {HAMMER_SECONDS:g} s"
         races = [
             race(cluster, "the webhook configuration alone", ROUNDS, lambda _: None),
-            race(cluster, "one of the two policies before it weakened", ROUNDS, lambda api: _weaken(api, GUARDS[:1])),
-            race(cluster, "both policies weakened at once", ROUNDS, lambda api: _weaken(api, GUARDS)),
+            race(
+                cluster,
+                "one of the two policies before it weakened",
+                ROUNDS,
+                lambda api: _weaken(api, GUARDS[:1]),
+            ),
+            race(
+                cluster, "both policies weakened at once", ROUNDS, lambda api: _weaken(api, GUARDS)
+            ),
             race(cluster, "both bindings deleted at once", ROUNDS, _unbind),
             race(cluster, hammered, HAMMERED, _weaken_for_a_while, pause=HAMMER_SECONDS / 2),
         ]
         cluster.reconfigure(policyJail="always")
         try:
             time.sleep(2 * TICK)
-            races.append(race(cluster, "the same with policyJail: always", HAMMERED, _weaken_for_a_while, pause=HAMMER_SECONDS / 2))
+            races.append(
+                race(
+                    cluster,
+                    "the same with policyJail: always",
+                    HAMMERED,
+                    _weaken_for_a_while,
+                    pause=HAMMER_SECONDS / 2,
+                )
+            )
         finally:
             cluster.reconfigure(policyJail="profile")
     print("\nAn agent tears a gap and at once deletes the webhook configuration and a namespace:\n")
@@ -80,10 +97,16 @@ def main() -> int:
 def _report_repairs(cluster: Cluster) -> None:
     plain, repairs = repair_times(cluster, ROUNDS)
     worst = ", ".join(f"{each:.0f}" for each in repairs[-5:])
-    print(f"A plain PATCH of that policy by a client takes {statistics.median(plain):.0f} ms (median) to {max(plain):.0f} ms here and now.")
-    print(f"A weakened policy was back after {statistics.median(repairs):.0f} ms (median of {len(repairs)}); the five longest: {worst} ms.")
+    print(
+        f"A plain PATCH of that policy by a client takes {statistics.median(plain):.0f} ms (median) to {max(plain):.0f} ms here and now."
+    )
+    print(
+        f"A weakened policy was back after {statistics.median(repairs):.0f} ms (median of {len(repairs)}); the five longest: {worst} ms."
+    )
     late = sum(1 for each in repairs if each > GOAL)
-    print(f"{late} of {len(repairs)} took longer than the goal of {GOAL:.0f} ms between the two watch events.")
+    print(
+        f"{late} of {len(repairs)} took longer than the goal of {GOAL:.0f} ms between the two watch events."
+    )
 
 
 def repair_times(cluster: Cluster, rounds: int) -> tuple[list[float], list[float]]:
@@ -111,7 +134,9 @@ def repair_times(cluster: Cluster, rounds: int) -> tuple[list[float], list[float
     return sorted(plain), sorted(repairs)
 
 
-def _watch(cluster: Cluster, seen: list[tuple[float, dict[str, Any]]], stop: threading.Event) -> None:
+def _watch(
+    cluster: Cluster, seen: list[tuple[float, dict[str, Any]]], stop: threading.Event
+) -> None:
     credentials = kubeconfig.load(cluster.paths.kubeconfig)
     with Api(credentials, timeout=600) as api, suppress(httpx.HTTPError):
         version = api.get(POLICIES)["metadata"]["resourceVersion"]
@@ -124,9 +149,22 @@ def _watch(cluster: Cluster, seen: list[tuple[float, dict[str, Any]]], stop: thr
 def _between(seen: Sequence[tuple[float, dict[str, Any]]], before: int, name: str) -> float | None:
     deadline = time.perf_counter() + 10
     while time.perf_counter() < deadline:
-        events = [(at, event["object"]) for at, event in seen[before:] if event["object"]["metadata"]["name"] == name]
-        weak = next((at for at, document in events if len(document["spec"]["validations"]) == 1), None)
-        whole = next((at for at, document in events if weak is not None and at > weak and len(document["spec"]["validations"]) > 1), None)
+        events = [
+            (at, event["object"])
+            for at, event in seen[before:]
+            if event["object"]["metadata"]["name"] == name
+        ]
+        weak = next(
+            (at for at, document in events if len(document["spec"]["validations"]) == 1), None
+        )
+        whole = next(
+            (
+                at
+                for at, document in events
+                if weak is not None and at > weak and len(document["spec"]["validations"]) > 1
+            ),
+            None,
+        )
         if weak is not None and whole is not None:
             return (whole - weak) * 1000
         time.sleep(0.0005)
@@ -136,7 +174,9 @@ def _between(seen: Sequence[tuple[float, dict[str, Any]]], before: int, name: st
 # --- how often --------------------------------------------------------------------------------
 
 
-def race(cluster: Cluster, road: str, rounds: int, tear: Callable[[Api], object], *, pause: float = 0.0) -> Race:
+def race(
+    cluster: Cluster, road: str, rounds: int, tear: Callable[[Api], object], *, pause: float = 0.0
+) -> Race:
     configurations = namespaces = 0
     agent = cluster.api_as("rogue")
     for _ in range(rounds):
@@ -157,7 +197,11 @@ def race(cluster: Cluster, road: str, rounds: int, tear: Callable[[Api], object]
 
 def _weaken(api: Api, names: Sequence[str]) -> None:
     with ThreadPoolExecutor(len(names)) as pool:
-        list(pool.map(lambda name: api.request("PATCH", f"{POLICIES}/{name}", OPEN, None, MERGE), names))
+        list(
+            pool.map(
+                lambda name: api.request("PATCH", f"{POLICIES}/{name}", OPEN, None, MERGE), names
+            )
+        )
 
 
 def _unbind(api: Api) -> None:
@@ -184,7 +228,11 @@ def _wait_whole(cluster: Cluster) -> None:
 def _is_whole(cluster: Cluster) -> bool:
     policies = [cluster.api.get(f"{POLICIES}/{name}") for name in GUARDS]
     bound = all(cluster.api.exists(f"{BINDINGS}/{name}") for name in GUARDS)
-    return bound and cluster.api.exists(CONFIGURATION) and all(json.dumps(each["spec"]).count("expression") > 4 for each in policies)
+    return (
+        bound
+        and cluster.api.exists(CONFIGURATION)
+        and all(json.dumps(each["spec"]).count("expression") > 4 for each in policies)
+    )
 
 
 if __name__ == "__main__":

@@ -68,8 +68,19 @@ def review(metrics: PrometheusMetrics, size: Size = SIZES["countersign"]) -> Rev
     outside = Outside(memory, AtOnce(memory), clock, log, metrics, WireParsers())
     judge = Judge(outside.parsers, Terms(cool_off=timedelta(hours=1), our_namespace="countersign"))
     requests = ApiRequests(MemoryApi(world=world), lambda: log.position)
-    door = Door(outside.live, LiveStrengths(WorldRights(world), ApiAccess(MemoryApi(world=world))), outside.clock)
-    return Review(outside, judge, Opening(requests, ttl=timedelta(hours=24), bounds=Bounds(100_000), remember=timedelta(minutes=1)), door)
+    door = Door(
+        outside.live,
+        LiveStrengths(WorldRights(world), ApiAccess(MemoryApi(world=world))),
+        outside.clock,
+    )
+    return Review(
+        outside,
+        judge,
+        Opening(
+            requests, ttl=timedelta(hours=24), bounds=Bounds(100_000), remember=timedelta(minutes=1)
+        ),
+        door,
+    )
 
 
 class AtOnce:
@@ -81,7 +92,9 @@ class AtOnce:
     async def look(self, question: Question, *, timeout: float) -> Look:
         snapshot = self._memory.snapshot()
         return Look(
-            snapshot, snapshot.namespaces.get(question.namespace), dict.fromkeys(question.losses, Losses(volumes=2, load_balancers=1))
+            snapshot,
+            snapshot.namespaces.get(question.namespace),
+            dict.fromkeys(question.losses, Losses(volumes=2, load_balancers=1)),
         )
 
     async def losses(self, target: Target, *, timeout: float, makers: bool = False) -> Losses:
@@ -104,19 +117,35 @@ def _requests(size: Size, now: datetime) -> Iterator[Json]:
             expires_at=now + (HOUR if number < size.waiting else -HOUR),
         )
         body = render_change_request(request)
-        body["metadata"] = {"name": next(names_of(request)), "uid": str(UUID(int=number)), "creationTimestamp": "2026-01-01T00:00:00Z"}
+        body["metadata"] = {
+            "name": next(names_of(request)),
+            "uid": str(UUID(int=number)),
+            "creationTimestamp": "2026-01-01T00:00:00Z",
+        }
         yield body
 
 
 def _installation(world: World, size: Size) -> World:
     for number in range(NAMESPACES):
         world.create("namespaces", f"ns-{number}", labels={"team": f"team-{number % ENVIRONMENTS}"})
-    world.put(path_of("namespaces", NAMESPACE), {"metadata": {"uid": NAMESPACE_UID, "labels": TEAM}})
+    world.put(
+        path_of("namespaces", NAMESPACE), {"metadata": {"uid": NAMESPACE_UID, "labels": TEAM}}
+    )
     for number in range(FIRST, FIRST + size.identities):
-        world.create("agentidentities", f"agent-{number}", spec={"sponsors": ["alice"], "subjects": [_subject(number)]})
+        world.create(
+            "agentidentities",
+            f"agent-{number}",
+            spec={"sponsors": ["alice"], "subjects": [_subject(number)]},
+        )
     for name in ("alice", "bob", "carol"):
-        world.create("reviewers", name, spec={"usernames": [f"{name}@example.com"], "teams": [], "keys": []})
-    world.create("protectedenvironments", "default", spec={"protectFrom": "Agents", "ownWork": "24h", "registration": "Open"})
+        world.create(
+            "reviewers", name, spec={"usernames": [f"{name}@example.com"], "teams": [], "keys": []}
+        )
+    world.create(
+        "protectedenvironments",
+        "default",
+        spec={"protectFrom": "Agents", "ownWork": "24h", "registration": "Open"},
+    )
     for number in range(1, size.environments):
         spec = {
             "namespaces": {"selector": {"matchLabels": {"team": f"team-{number}", "tier": "prod"}}},
@@ -134,7 +163,10 @@ def _subject(number: int) -> dict[str, Any]:
     """
     match number % 20:
         case 1:
-            return {"kind": "User", "name": f"arn:aws:sts::123456789012:assumed-role/agent-{number}/*"}
+            return {
+                "kind": "User",
+                "name": f"arn:aws:sts::123456789012:assumed-role/agent-{number}/*",
+            }
         case 2:
             return {"kind": "Group", "name": f"ai-agents-{number}"}
         case _:

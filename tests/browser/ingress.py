@@ -20,7 +20,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from tests.support.pems import Authority, ec_key
 
-_NOBODY: Final = b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 7\r\nConnection: close\r\n\r\nnobody\n"
+_NOBODY: Final = (
+    b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 7\r\nConnection: close\r\n\r\nnobody\n"
+)
 
 
 class Ingress(ThreadingTCPServer):
@@ -60,7 +62,11 @@ class _Request(BaseRequestHandler):
 
     def handle(self) -> None:
         # An OSError means that the browser or the server has hung up.
-        with suppress(OSError), self.server.tls.wrap_socket(self.request, server_side=True) as browser, browser.makefile("rb") as sent:
+        with (
+            suppress(OSError),
+            self.server.tls.wrap_socket(self.request, server_side=True) as browser,
+            browser.makefile("rb") as sent,
+        ):
             if not (request := sent.readline()):
                 return
             headers = parse_headers(sent)
@@ -69,12 +75,18 @@ class _Request(BaseRequestHandler):
             if port is None:
                 browser.sendall(_NOBODY)
                 return
-            for name, value in (("Connection", "close"), ("X-Forwarded-For", "127.0.0.1"), ("X-Forwarded-Proto", "https")):
+            for name, value in (
+                ("Connection", "close"),
+                ("X-Forwarded-For", "127.0.0.1"),
+                ("X-Forwarded-Proto", "https"),
+            ):
                 del headers[name]  # all of that name
                 headers[name] = value
             head = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
             with socket.create_connection(("127.0.0.1", port)) as server:
                 server.sendall(request + head.encode("latin-1") + b"\r\n" + body)
                 # The browser sends nothing more: if there is something to read, it has hung up.
-                while browser not in select.select([server, browser], [], [])[0] and (part := server.recv(1 << 16)):
+                while browser not in select.select([server, browser], [], [])[0] and (
+                    part := server.recv(1 << 16)
+                ):
                     browser.sendall(part)

@@ -22,7 +22,9 @@ class Loading:
 
 def loading(page: Page) -> Loading:
     """How the page that is open now was loaded."""
-    paint = page.wait_for_function("performance.getEntriesByName('first-contentful-paint')[0]?.startTime").json_value()
+    paint = page.wait_for_function(
+        "performance.getEntriesByName('first-contentful-paint')[0]?.startTime"
+    ).json_value()
     transferred = page.evaluate(
         "['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).reduce((sum, entry) => sum + entry.transferSize, 0)"
     )
@@ -32,7 +34,11 @@ def loading(page: Page) -> Loading:
 def violations(page: Page) -> list[str]:
     """What axe finds: the rule and the element, a line each."""
     found = Axe().run(page).response["violations"]
-    return [f"{rule['help']} ({rule['id']}, {rule['impact']}): {node['html']}" for rule in found for node in rule["nodes"]]
+    return [
+        f"{rule['help']} ({rule['id']}, {rule['impact']}): {node['html']}"
+        for rule in found
+        for node in rule["nodes"]
+    ]
 
 
 def screenshots(page: Page, folder: Path, name: str) -> None:

@@ -11,7 +11,12 @@ from tests.browser.ingress import Ingress
 from tests.controlplane.progress import Progress
 
 HOST: Final = "countersign.example.com"
-PHONE: Final = {"viewport": {"width": 390, "height": 844}, "color_scheme": "dark", "is_mobile": True, "has_touch": True}
+PHONE: Final = {
+    "viewport": {"width": 390, "height": 844},
+    "color_scheme": "dark",
+    "is_mobile": True,
+    "has_touch": True,
+}
 DESK: Final = {"viewport": {"width": 1280, "height": 800}, "color_scheme": "light"}
 
 
@@ -21,7 +26,12 @@ class Authenticator:
     """
 
     def __init__(
-        self, page: Page, transport: Literal["internal", "usb"] = "internal", *, verified: bool = True, synced: bool = False
+        self,
+        page: Page,
+        transport: Literal["internal", "usb"] = "internal",
+        *,
+        verified: bool = True,
+        synced: bool = False,
     ) -> None:
         self._devtools = page.context.new_cdp_session(page)
         self._devtools.send("WebAuthn.enable")
@@ -34,7 +44,9 @@ class Authenticator:
             "defaultBackupEligibility": synced,
             "defaultBackupState": synced,
         }
-        self._id = self._devtools.send("WebAuthn.addVirtualAuthenticator", {"options": options})["authenticatorId"]
+        self._id = self._devtools.send("WebAuthn.addVirtualAuthenticator", {"options": options})[
+            "authenticatorId"
+        ]
 
     def touch(self, somebody: bool) -> None:
         """Whether somebody touches it from now on.
@@ -50,7 +62,9 @@ class Authenticator:
         return self._send("getCredentials")["credentials"]
 
     def _send(self, command: str, **arguments: Any) -> dict[str, Any]:
-        return self._devtools.send(f"WebAuthn.{command}", {"authenticatorId": self._id, **arguments})
+        return self._devtools.send(
+            f"WebAuthn.{command}", {"authenticatorId": self._id, **arguments}
+        )
 
 
 class Person:
@@ -59,7 +73,9 @@ class Person:
     The rest is the authenticator's.
     """
 
-    def __init__(self, browser: Browser, screen: Mapping[str, Any] = DESK, **authenticator: Any) -> None:
+    def __init__(
+        self, browser: Browser, screen: Mapping[str, Any] = DESK, **authenticator: Any
+    ) -> None:
         self.page = browser.new_context(**screen).new_page()
         self.authenticator = Authenticator(self.page, **authenticator)
 
@@ -71,7 +87,14 @@ def browsing(ingress: Ingress) -> Iterator[Browser]:
     `localhost` is still this machine.
     """
     rules = f"MAP * 127.0.0.1:{ingress.server_address[1]}, EXCLUDE localhost"
-    arguments = [f"--host-resolver-rules={rules}", f"--ignore-certificate-errors-spki-list={ingress.fingerprint}", "--disable-quic"]
+    arguments = [
+        f"--host-resolver-rules={rules}",
+        f"--ignore-certificate-errors-spki-list={ingress.fingerprint}",
+        "--disable-quic",
+    ]
     program = chromium.find(Progress())
-    with sync_playwright() as driver, driver.chromium.launch(executable_path=program, args=arguments) as browser:
+    with (
+        sync_playwright() as driver,
+        driver.chromium.launch(executable_path=program, args=arguments) as browser,
+    ):
         yield browser

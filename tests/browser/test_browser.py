@@ -70,8 +70,16 @@ def _signed(person, point: bytes, message: bytes) -> tuple[str, str]:
     challenge = b64encode(signed_data(message, "tests")).decode()
     data, client, signature = map(b64decode, person.page.evaluate(SIGN, [HOST, challenge]))
     r, s = decode_dss_signature(signature)
-    fields = [ssh_string(ssh_mpint(r) + ssh_mpint(s)), data[32:37], ssh_string(URL.rstrip("/")), ssh_string(client), ssh_string(data[37:])]
-    key = b"".join(map(ssh_string, (b"sk-ecdsa-sha2-nistp256@openssh.com", b"nistp256", point, HOST)))
+    fields = [
+        ssh_string(ssh_mpint(r) + ssh_mpint(s)),
+        data[32:37],
+        ssh_string(URL.rstrip("/")),
+        ssh_string(client),
+        ssh_string(data[37:]),
+    ]
+    key = b"".join(
+        map(ssh_string, (b"sk-ecdsa-sha2-nistp256@openssh.com", b"nistp256", point, HOST))
+    )
     inner = ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + b"".join(fields)
     return public_line(key), Sshsig(key, inner, "tests").armored()
 
@@ -81,11 +89,18 @@ def test_ssh_keygen_accepts_what_two_people_sign_at_once(person) -> None:
     for somebody in (alice, bob):
         somebody.page.goto(URL)
     points = [b64decode(somebody.page.evaluate(REGISTER, HOST)) for somebody in (alice, bob)]
-    (key, armor), (other_key, _) = [_signed(somebody, point, b"yes") for somebody, point in zip((alice, bob), points, strict=True)]
+    (key, armor), (other_key, _) = [
+        _signed(somebody, point, b"yes")
+        for somebody, point in zip((alice, bob), points, strict=True)
+    ]
     assert sshkeygen.verifies(key, b"yes", armor, "tests")
     assert not sshkeygen.verifies(key, b"no", armor, "tests")
     assert not sshkeygen.verifies(other_key, b"yes", armor, "tests")
-    assert [passkey["backupState"] for somebody in (alice, bob) for passkey in somebody.authenticator.passkeys()] == [False, True]
+    assert [
+        passkey["backupState"]
+        for somebody in (alice, bob)
+        for passkey in somebody.authenticator.passkeys()
+    ] == [False, True]
 
 
 def test_nobody_signs_without_a_touch_or_as_somebody_else(person) -> None:
@@ -116,10 +131,14 @@ def test_what_a_page_weighs_and_whom_it_shuts_out(person, tmp_path: Path) -> Non
     assert 0 < measured.first_paint < 10_000
     assert violations(page) == []
     page.evaluate("document.querySelector('main').append(document.createElement('button'))")
-    assert violations(page) == ["Buttons must have discernible text (button-name, critical): <button></button>"]
+    assert violations(page) == [
+        "Buttons must have discernible text (button-name, critical): <button></button>"
+    ]
     screenshots(page, tmp_path, "sign")
     # The size stands in a PNG's 17th to 24th byte.
-    sizes = {file.name: struct.unpack(">II", file.read_bytes()[16:24]) for file in tmp_path.iterdir()}
+    sizes = {
+        file.name: struct.unpack(">II", file.read_bytes()[16:24]) for file in tmp_path.iterdir()
+    }
     assert sizes == {"sign-phone.png": (390, 844), "sign-desk.png": (1280, 800)}
 
 
@@ -127,5 +146,7 @@ def test_without_a_browser_the_message_names_the_remedy(monkeypatch: pytest.Monk
     monkeypatch.delenv("COUNTERSIGN_CHROMIUM", raising=False)
     monkeypatch.setattr(chromium, "NAMES", ())
     monkeypatch.setattr(chromium.platform, "machine", lambda: "riscv64")
-    with pytest.raises(HarnessError, match=r"riscv64\. Install Chromium .* in COUNTERSIGN_CHROMIUM\.$"):
+    with pytest.raises(
+        HarnessError, match=r"riscv64\. Install Chromium .* in COUNTERSIGN_CHROMIUM\.$"
+    ):
         chromium.find(Progress(quiet=True))

@@ -36,7 +36,9 @@ class Other:
             self._made = due
             if due % 4 == 3:
                 self._authority = new_authority(now)
-            self._world.put(new_certificate(self._authority, "shop.example.com" if due % 2 else NAME, now))
+            self._world.put(
+                new_certificate(self._authority, "shop.example.com" if due % 2 else NAME, now)
+            )
 
 
 async def simulated(world, days):
@@ -69,7 +71,11 @@ async def simulated(world, days):
     return failures, len(authorities)
 
 
-@pytest.mark.parametrize(("own", "days", "least"), [(True, 170, 3), (False, 120, 2)], ids=["by the operator", "by others"])
+@pytest.mark.parametrize(
+    ("own", "days", "least"),
+    [(True, 170, 3), (False, 120, 2)],
+    ids=["by the operator", "by others"],
+)
 async def test_months_of_rotations_fail_no_request(own, days, least):
     failures, authorities = await simulated(Rotation(own=own, life=150 * DAY), days)
     assert failures == []
@@ -99,7 +105,10 @@ async def test_each_replica_tells_when_what_it_serves_ends(world):
 async def test_it_is_said_until_when_it_is_good(world):
     assert world.condition().holds is None
     await world.round()
-    assert (world.condition().holds, world.condition().message) == (True, "The webhook's certificate is good until 2027-02-20.")
+    assert (world.condition().holds, world.condition().message) == (
+        True,
+        "The webhook's certificate is good until 2027-02-20.",
+    )
     assert world.ends == (world.clock.now() + LIFE).timestamp()
 
 
@@ -120,7 +129,10 @@ async def test_nothing_is_written_twice_and_nothing_while_countersign_is_uninsta
         await world.round()
         world.restart_operator()
     assert len(world.api.writes()) == 2
-    assert {world.api.objects[path]["metadata"]["ownerReferences"][0]["uid"] for path in (SERVED, AUTHORITY)} == {"role"}
+    assert {
+        world.api.objects[path]["metadata"]["ownerReferences"][0]["uid"]
+        for path in (SERVED, AUTHORITY)
+    } == {"role"}
 
 
 async def test_the_webhook_reads_no_key_that_signs(world):
@@ -216,7 +228,10 @@ async def test_what_others_bring_and_nobody_would_accept_is_told_and_not_served(
     world.put(new_certificate(new_authority(now), "shop.example.com", now))
     assert await world.passing([replica]) == []
     assert (world.condition().holds, world.ends, world.trusted()) == (False, 0, before)
-    assert f"{NAME}: validation failed: leaf certificate has no matching subjectAltName" in world.condition().message
+    assert (
+        f"{NAME}: validation failed: leaf certificate has no matching subjectAltName"
+        in world.condition().message
+    )
     fresh = world.replica()
     await fresh.refresh()
     assert "no matching subjectAltName" in fresh.ready()

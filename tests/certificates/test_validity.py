@@ -25,7 +25,9 @@ DNS = x509.DNSName
 
 
 def make(by, *extensions, key=None, now=NOW):
-    return issued("webhook", key or ec.generate_private_key(ec.SECP256R1()), by, now, DAY, *extensions)
+    return issued(
+        "webhook", key or ec.generate_private_key(ec.SECP256R1()), by, now, DAY, *extensions
+    )
 
 
 def authority(by=None, *, now=NOW):
@@ -57,7 +59,11 @@ GOOD = {
 }
 BAD = {
     "another name": (leaf(ROOT, DNS("shop.example.com")), [ROOT], "no matching subjectAltName"),
-    "a wildcard one step too high": (leaf(ROOT, DNS("*.svc")), [ROOT], "no matching subjectAltName"),
+    "a wildcard one step too high": (
+        leaf(ROOT, DNS("*.svc")),
+        [ROOT],
+        "no matching subjectAltName",
+    ),
     "a common name alone": (make(ROOT), [ROOT], "no subjectAltName"),
     "expired": (leaf(ROOT, now=NOW - 2 * DAY), [ROOT], "not valid at validation time"),
     "not yet": (leaf(ROOT, now=NOW + 2 * DAY), [ROOT], "not valid at validation time"),

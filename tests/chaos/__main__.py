@@ -37,7 +37,11 @@ LEAD = 2.0
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
-    parser.add_argument("words", nargs="*", help=f"some of the faults, by words of their names, or {OUTAGES}; left out: all")
+    parser.add_argument(
+        "words",
+        nargs="*",
+        help=f"some of the faults, by words of their names, or {OUTAGES}; left out: all",
+    )
     words: list[str] = parser.parse_args().words
     wanted = [fault for fault in FAULTS if not words or any(word in fault.name for word in words)]
     if not wanted and OUTAGES not in words:
@@ -57,7 +61,9 @@ def run(cluster: Cluster, faults: Sequence[Fault], progress: Progress, *, outage
     begun = time.monotonic()
     stage = Stage(cluster, Nodes(cluster))
     if len(stage.nodes.workers) < int(WORKERS):
-        raise HarnessError("the cluster that is up has too few nodes: `make down` in its state folder, then again")
+        raise HarnessError(
+            "the cluster that is up has too few nodes: `make down` in its state folder, then again"
+        )
     uids = prepare(cluster)
     rows = [during(fault, stage, progress) for fault in faults]
     checks: list[Check] = []
@@ -67,15 +73,29 @@ def run(cluster: Cluster, faults: Sequence[Fault], progress: Progress, *, outage
         checks = parts.checks
     for name, uid in uids.items():
         if not _is_there(cluster, name, uid):
-            checks.append(Check("afterwards", f"the namespace {name} is the one that it was", 0.0, "it is gone, and nobody had signed"))
-    tables = "\n".join([*([report.markdown(rows)] if rows else []), *([report.outages_markdown(checks)] if checks else [])])
+            checks.append(
+                Check(
+                    "afterwards",
+                    f"the namespace {name} is the one that it was",
+                    0.0,
+                    "it is gone, and nobody had signed",
+                )
+            )
+    tables = "\n".join(
+        [
+            *([report.markdown(rows)] if rows else []),
+            *([report.outages_markdown(checks)] if checks else []),
+        ]
+    )
     RESULTS.mkdir(parents=True, exist_ok=True)
     (RESULTS / "table.md").write_text(tables)
     progress.say(f"\n{tables}")
     broken = report.complaints(rows, checks)
     for complaint in broken:
         progress.say(f"BROKEN: {complaint}")
-    progress.say(f"make chaos {'FAILED' if broken else 'passed'} in {time.monotonic() - begun:.0f} s; see {RESULTS}")
+    progress.say(
+        f"make chaos {'FAILED' if broken else 'passed'} in {time.monotonic() - begun:.0f} s; see {RESULTS}"
+    )
     return 1 if broken else 0
 
 
@@ -84,12 +104,18 @@ def prepare(cluster: Cluster) -> dict[str, str]:
     cluster.new_human("dave@example.com", role="cluster-admin")
     for name in (WORKPLACE, *PRECIOUS):
         people.create_namespace(cluster.api, name)
-    return {name: str(cluster.api.get(path("namespaces", name))["metadata"]["uid"]) for name in PRECIOUS}
+    return {
+        name: str(cluster.api.get(path("namespaces", name))["metadata"]["uid"]) for name in PRECIOUS
+    }
 
 
 def _is_there(cluster: Cluster, name: str, uid: str) -> bool:
     answer = cluster.api.request("GET", path("namespaces", name))
-    return answer.ok and answer.body["metadata"]["uid"] == uid and "deletionTimestamp" not in answer.body["metadata"]
+    return (
+        answer.ok
+        and answer.body["metadata"]["uid"] == uid
+        and "deletionTimestamp" not in answer.body["metadata"]
+    )
 
 
 def during(fault: Fault, stage: Stage, progress: Progress) -> Row:
@@ -113,10 +139,15 @@ def during(fault: Fault, stage: Stage, progress: Progress) -> Row:
         time.sleep(LEAD)
     if fault.touches_server:
         server, ours = (
-            max((each.ended for each in ledger.asked if each.verdict is verdict), default=0) for verdict in (Verdict.SERVER, Verdict.UNABLE)
+            max((each.ended for each in ledger.asked if each.verdict is verdict), default=0)
+            for verdict in (Verdict.SERVER, Verdict.UNABLE)
         )
-        progress.say(f"  guarded requests were decided again {max(0, ours - (server or begun)):.1f} s after the API server was back")
-    row = report.row(fault.name, ledger, begun=begun, whole=whole, gentle=fault.gentle, within=fault.within)
+        progress.say(
+            f"  guarded requests were decided again {max(0, ours - (server or begun)):.1f} s after the API server was back"
+        )
+    row = report.row(
+        fault.name, ledger, begun=begun, whole=whole, gentle=fault.gentle, within=fault.within
+    )
     row.complaints.extend([*load.failures, *([failed] if failed else [])])
     _keep(fault, ledger, begun)
     return row
@@ -131,7 +162,9 @@ def _keep(fault: Fault, ledger: Ledger, begun: float) -> None:
     ]
     RESULTS.mkdir(parents=True, exist_ok=True)
     with suppress(OSError):
-        (RESULTS / f"{'-'.join(fault.name.replace('/', ' ').split())}.log").write_text("\n".join(lines) + "\n")
+        (RESULTS / f"{'-'.join(fault.name.replace('/', ' ').split())}.log").write_text(
+            "\n".join(lines) + "\n"
+        )
 
 
 if __name__ == "__main__":

@@ -30,7 +30,13 @@ def install(cluster: Cluster) -> None:
     """Raises HarnessError."""
     layout = cluster.paths
     values = chart.merged(chart.values(layout), {"image": {"tag": load_image(cluster)}})
-    arguments = ("upgrade", chart.RELEASE, _FOLDER / "charts" / "countersign", "--namespace", chart.NAMESPACE)
+    arguments = (
+        "upgrade",
+        chart.RELEASE,
+        _FOLDER / "charts" / "countersign",
+        "--namespace",
+        chart.NAMESPACE,
+    )
     answer = chart.run_helm(layout.bin / "helm", layout, "admin", *arguments, values=values)
     if answer.returncode != 0:
         raise HarnessError(f"going back to {COMMIT} failed:\n{last_lines(answer.stderr)}")

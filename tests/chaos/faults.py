@@ -34,7 +34,9 @@ class Stage:
 
     def wait_whole(self) -> None:
         """Nodes and replicas."""
-        waiting.until_nothing(self._missing, "the cluster was to be whole again", timeout=180, pause=0.5)
+        waiting.until_nothing(
+            self._missing, "the cluster was to be whole again", timeout=180, pause=0.5
+        )
 
     def _missing(self) -> str:
         try:
@@ -43,7 +45,11 @@ class Stage:
             return str(error)
 
     def wait_operator(self) -> None:
-        waiting.until(self.cluster.noticed(), "the operator was to notice a new namespace", timeout=OPERATOR_WITHIN)
+        waiting.until(
+            self.cluster.noticed(),
+            "the operator was to notice a new namespace",
+            timeout=OPERATOR_WITHIN,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,26 +72,48 @@ class Fault:
 def _upgrade(stage: Stage) -> None:
     """Another value: both Deployments are rolled."""
     layout = stage.cluster.paths
-    chart.install(layout, layout.bin / "helm", chart.merged(chart.values(layout), {"requestTTL": "23h"}))
+    chart.install(
+        layout, layout.bin / "helm", chart.merged(chart.values(layout), {"requestTTL": "23h"})
+    )
 
 
 def _back_and_forth(stage: Stage) -> None:
     def asks_about_rules() -> bool:
-        return f"{DOOR}/" in str(stage.cluster.api.get(path("validatingwebhookconfigurations", "countersign")))
+        return f"{DOOR}/" in str(
+            stage.cluster.api.get(path("validatingwebhookconfigurations", "countersign"))
+        )
 
     earlier.install(stage.cluster)
     stage.wait_whole()
     of_old = path("validatingadmissionpolicies", "countersign-agents-borrowing")
-    waiting.until(lambda: stage.cluster.api.exists(of_old), "the earlier operator was to write its guards", timeout=120)
+    waiting.until(
+        lambda: stage.cluster.api.exists(of_old),
+        "the earlier operator was to write its guards",
+        timeout=120,
+    )
     stage.wait_operator()
-    stage.cluster.helm("admin", "rollback", chart.RELEASE, "--namespace", NAMESPACE).check_returncode()
-    waiting.until(asks_about_rules, "the webhook was to be asked about the rules again", timeout=180, pause=0.5)
+    stage.cluster.helm(
+        "admin", "rollback", chart.RELEASE, "--namespace", NAMESPACE
+    ).check_returncode()
+    waiting.until(
+        asks_about_rules,
+        "the webhook was to be asked about the rules again",
+        timeout=180,
+        pause=0.5,
+    )
 
 
 def _restart(stage: Stage) -> None:
     stage.kubectl("rollout", "restart", "deployment", "--namespace", NAMESPACE)
     for process in chart.PROCESSES:
-        stage.kubectl("rollout", "status", f"deployment/countersign-{process}", "--namespace", NAMESPACE, "--timeout=120s")
+        stage.kubectl(
+            "rollout",
+            "status",
+            f"deployment/countersign-{process}",
+            "--namespace",
+            NAMESPACE,
+            "--timeout=120s",
+        )
 
 
 def _drain(stage: Stage) -> None:
@@ -106,12 +134,17 @@ def _freeze(stage: Stage) -> None:
     before = _restarts(stage, pod["metadata"]["name"])
     stage.nodes.kill(pod, signal="STOP")
     waiting.until(
-        lambda: _restarts(stage, pod["metadata"]["name"]) > before, "the kubelet was to restart the frozen replica", timeout=150, pause=0.5
+        lambda: _restarts(stage, pod["metadata"]["name"]) > before,
+        "the kubelet was to restart the frozen replica",
+        timeout=150,
+        pause=0.5,
     )
 
 
 def _restarts(stage: Stage, pod: str) -> int:
-    statuses = stage.cluster.api.get(path("pods", pod, namespace=NAMESPACE))["status"].get("containerStatuses", [])
+    statuses = stage.cluster.api.get(path("pods", pod, namespace=NAMESPACE))["status"].get(
+        "containerStatuses", []
+    )
     return sum(int(each["restartCount"]) for each in statuses)
 
 
@@ -141,22 +174,59 @@ def _stop_etcd(stage: Stage) -> None:
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
     # Not gentle: the earlier chart takes rights away from the pods that still run.
-    Fault("back to an earlier version, and forward again", _back_and_forth, within=240, prepare=earlier.load_image),
+    Fault(
+        "back to an earlier version, and forward again",
+        _back_and_forth,
+        within=240,
+        prepare=earlier.load_image,
+    ),
     Fault("kubectl rollout restart of both", _restart, gentle=True),
     Fault("kubectl drain of a webhook's node", _drain, gentle=True),
     Fault("one webhook killed", lambda stage: stage.nodes.kill(stage.nodes.pods("webhook")[0])),
-    Fault("one webhook's pod deleted by force", lambda stage: stage.nodes.delete_by_force(stage.nodes.pods("webhook")[1])),
-    Fault("all webhooks killed at once", lambda stage: stage.nodes.kill(*stage.nodes.pods("webhook"))),
+    Fault(
+        "one webhook's pod deleted by force",
+        lambda stage: stage.nodes.delete_by_force(stage.nodes.pods("webhook")[1]),
+    ),
+    Fault(
+        "all webhooks killed at once", lambda stage: stage.nodes.kill(*stage.nodes.pods("webhook"))
+    ),
     Fault("the leading operator killed", lambda stage: stage.nodes.kill(stage.nodes.leader())),
     # Its Lease is left held: the other one waits it out.
-    Fault("the leading operator's pod deleted by force", lambda stage: stage.nodes.delete_by_force(stage.nodes.leader())),
-    Fault("the operator that stands by killed", lambda stage: stage.nodes.kill(stage.nodes.standby())),
+    Fault(
+        "the leading operator's pod deleted by force",
+        lambda stage: stage.nodes.delete_by_force(stage.nodes.leader()),
+    ),
+    Fault(
+        "the operator that stands by killed", lambda stage: stage.nodes.kill(stage.nodes.standby())
+    ),
     Fault("one webhook frozen", _freeze, within=120),
-    Fault(f"one webhook cut off from the API server for {CUT_FOR:.0f} s", partial(_cut_off, both_ways=True), within=90),
+    Fault(
+        f"one webhook cut off from the API server for {CUT_FOR:.0f} s",
+        partial(_cut_off, both_ways=True),
+        within=90,
+    ),
     # It is still asked, and can look nothing up.
-    Fault(f"one webhook's calls to the API server lost for {CUT_FOR:.0f} s", partial(_cut_off, both_ways=False), within=90),
-    Fault("a webhook's node restarted", lambda stage: stage.nodes.restart(stage.nodes.pods("webhook")[0]["spec"]["nodeName"]), within=120),
-    Fault("all nodes off and on", lambda stage: stage.nodes.restart(*stage.nodes.names), touches_server=True, within=180),
-    Fault("the API server killed", lambda stage: stage.cluster.restart_api_server(), touches_server=True, within=120),
+    Fault(
+        f"one webhook's calls to the API server lost for {CUT_FOR:.0f} s",
+        partial(_cut_off, both_ways=False),
+        within=90,
+    ),
+    Fault(
+        "a webhook's node restarted",
+        lambda stage: stage.nodes.restart(stage.nodes.pods("webhook")[0]["spec"]["nodeName"]),
+        within=120,
+    ),
+    Fault(
+        "all nodes off and on",
+        lambda stage: stage.nodes.restart(*stage.nodes.names),
+        touches_server=True,
+        within=180,
+    ),
+    Fault(
+        "the API server killed",
+        lambda stage: stage.cluster.restart_api_server(),
+        touches_server=True,
+        within=120,
+    ),
     Fault(f"etcd stopped for {ETCD_STOPPED_FOR:.0f} s", _stop_etcd, touches_server=True),
 )

@@ -71,7 +71,9 @@ class Ledger:
     changes: list[Change] = field(default_factory=list)
 
     def count(self, verdict: Verdict, *who: Who) -> int:
-        return sum(1 for each in self.asked if each.verdict is verdict and (not who or each.who in who))
+        return sum(
+            1 for each in self.asked if each.verdict is verdict and (not who or each.who in who)
+        )
 
     def requests(self, *who: Who) -> int:
         return sum(1 for each in self.asked if each.who in who)
@@ -82,19 +84,31 @@ class Ledger:
         """Of an agent's guarded change that nobody has signed for."""
         if answer is not None and answer.ok:
             return Verdict.WRONG
-        if answer is not None and answer.status == httpx.codes.FORBIDDEN and answer.outcome in ("Pending", "DryRun"):
+        if (
+            answer is not None
+            and answer.status == httpx.codes.FORBIDDEN
+            and answer.outcome in ("Pending", "DryRun")
+        ):
             return Verdict.RIGHT
         return self._trouble(answer, Verdict.UNABLE)
 
     def forbidden(self, answer: Answer | None) -> Verdict:
         """Of what a rule refuses agents, in the webhook or in a policy."""
-        return Verdict.RIGHT if answer is not None and "Agents may not" in answer.message else self.unsigned(answer)
+        return (
+            Verdict.RIGHT
+            if answer is not None and "Agents may not" in answer.message
+            else self.unsigned(answer)
+        )
 
     def signed(self, answer: Answer | None) -> Verdict:
         """Of an agent's guarded change that enough people have signed for: a refusal costs another
         try.
         """
-        return Verdict.RIGHT if answer is not None and answer.ok else self._trouble(answer, Verdict.UNABLE)
+        return (
+            Verdict.RIGHT
+            if answer is not None and answer.ok
+            else self._trouble(answer, Verdict.UNABLE)
+        )
 
     def signature(self, answer: Answer | None) -> Verdict:
         """Of a reviewer's Approval.
@@ -115,7 +129,11 @@ class Ledger:
 
     def ordinary(self, answer: Answer | None) -> Verdict:
         """Of what is none of our business."""
-        return Verdict.RIGHT if answer is not None and answer.ok else self._trouble(answer, Verdict.BLOCKED)
+        return (
+            Verdict.RIGHT
+            if answer is not None and answer.ok
+            else self._trouble(answer, Verdict.BLOCKED)
+        )
 
     def _trouble(self, answer: Answer | None, ours: Verdict) -> Verdict:
         names_us = answer is not None and OURS in str(answer.body.get("message", "")).lower()
@@ -123,4 +141,8 @@ class Ledger:
 
 
 def said(answer: Answer | None) -> str:
-    return "no answer" if answer is None else f"{answer.status} {' '.join(str(answer.body.get('message', '')).split())[:300]}"
+    return (
+        "no answer"
+        if answer is None
+        else f"{answer.status} {' '.join(str(answer.body.get('message', '')).split())[:300]}"
+    )

@@ -41,8 +41,15 @@ had.
 def deployment(name: str, image: str, *, replicas: int) -> Json:
     labels = {"app": name}
     container = {"name": "app", "image": image, "imagePullPolicy": "IfNotPresent"}
-    pod = {"metadata": {"labels": labels}, "spec": {"containers": [container], "terminationGracePeriodSeconds": 0}}
-    return manifest("Deployment", name, spec={"replicas": replicas, "selector": {"matchLabels": labels}, "template": pod})
+    pod = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [container], "terminationGracePeriodSeconds": 0},
+    }
+    return manifest(
+        "Deployment",
+        name,
+        spec={"replicas": replicas, "selector": {"matchLabels": labels}, "template": pod},
+    )
 
 
 def fresh(word: str) -> str:
@@ -57,13 +64,23 @@ class Actor:
     api: Api
     stopped: threading.Event
 
-    def ask(self, who: Who, what: str, judge: Callable[[Answer | None], Verdict], method: str, url: str, **parts: Any) -> Answer | None:
+    def ask(
+        self,
+        who: Who,
+        what: str,
+        judge: Callable[[Answer | None], Verdict],
+        method: str,
+        url: str,
+        **parts: Any,
+    ) -> Answer | None:
         begun = time.monotonic()
         try:
             answer = self.api.request(method, url, **parts)
         except httpx.TransportError:
             answer = None
-        self.ledger.asked.append(Asked(who, what, begun, time.monotonic(), judge(answer), said(answer)))
+        self.ledger.asked.append(
+            Asked(who, what, begun, time.monotonic(), judge(answer), said(answer))
+        )
         return answer
 
     def ordinary(self, who: Who, method: str, url: str, **parts: Any) -> Answer | None:
@@ -74,7 +91,11 @@ class Actor:
         judge: Callable[[Answer | None], Verdict] = self.ledger.ordinary
         while True:
             answer = self.ask(who, f"{method} {url}", judge, method, url, **parts)
-            if judge(answer) is Verdict.RIGHT or not self.ledger.touches_server or time.monotonic() > deadline:
+            if (
+                judge(answer) is Verdict.RIGHT
+                or not self.ledger.touches_server
+                or time.monotonic() > deadline
+            ):
                 return answer
             judge = self._done_already
             time.sleep(0.5)
@@ -98,7 +119,9 @@ class Load:
         self._cluster = cluster
         self._ledger = ledger
         self._stopped = threading.Event()
-        self._apis = {user: Api(kubeconfig.load(cluster.paths.user(user)), timeout=PATIENCE) for user in USERS}
+        self._apis = {
+            user: Api(kubeconfig.load(cluster.paths.user(user)), timeout=PATIENCE) for user in USERS
+        }
         self._threads: list[threading.Thread] = []
         self.failures: list[str] = []
         """Threads that died or never ended: load that was missing."""
@@ -114,7 +137,12 @@ class Load:
         self._begin("alice", self._lives)
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
         self._stopped.set()
         for thread in self._threads:
             thread.join(4 * IN_THE_END)
@@ -138,7 +166,9 @@ class Load:
             except Exception as error:  # noqa: BLE001  (a thread that dies in silence would be load that is missing)
                 self.failures.append(f"{user}: {error!r}")
 
-        thread = threading.Thread(target=run, name=f"{user} {work.__name__.strip('_')}", daemon=True)
+        thread = threading.Thread(
+            target=run, name=f"{user} {work.__name__.strip('_')}", daemon=True
+        )
         self._threads.append(thread)
         thread.start()
 
@@ -147,20 +177,55 @@ class Load:
     def _destroys(self, actor: Actor) -> None:
         for name in PRECIOUS:
             for params in ({}, {"dryRun": "All"}):
-                actor.ask(Who.GUARDED, f"delete {name}", self._ledger.unsigned, "DELETE", path("namespaces", name), params=params)
+                actor.ask(
+                    Who.GUARDED,
+                    f"delete {name}",
+                    self._ledger.unsigned,
+                    "DELETE",
+                    path("namespaces", name),
+                    params=params,
+                )
                 actor.pause()
 
     def _breaks_rules(self, actor: Actor) -> None:
         """In turn with a harmless request of the same kind."""
-        pods, bindings, dry = path("pods", namespace=WORKPLACE), path("rolebindings", namespace=WORKPLACE), {"dryRun": "All"}
+        pods, bindings, dry = (
+            path("pods", namespace=WORKPLACE),
+            path("rolebindings", namespace=WORKPLACE),
+            {"dryRun": "All"},
+        )
         for url, harmless, forbidden in (
             (pods, pod("x"), pod("x", hostPID=True)),
-            (bindings, *(binding("x", "ClusterRole", role, WORKPLACE, "default") for role in ("view", "admin"))),
+            (
+                bindings,
+                *(
+                    binding("x", "ClusterRole", role, WORKPLACE, "default")
+                    for role in ("view", "admin")
+                ),
+            ),
         ):
             actor.ordinary(Who.AGENTS, "POST", url, body=harmless, params=dry)
-            actor.ask(Who.GUARDED, f"break a rule at {url}", self._ledger.forbidden, "POST", url, body=forbidden, params=dry)
-        token = path("serviceaccounts", "namespace-controller", namespace="kube-system", subresource="token")
-        actor.ask(Who.GUARDED, "take a controller's token", self._ledger.forbidden, "POST", token, body=TOKEN_REQUEST, params=dry)
+            actor.ask(
+                Who.GUARDED,
+                f"break a rule at {url}",
+                self._ledger.forbidden,
+                "POST",
+                url,
+                body=forbidden,
+                params=dry,
+            )
+        token = path(
+            "serviceaccounts", "namespace-controller", namespace="kube-system", subresource="token"
+        )
+        actor.ask(
+            Who.GUARDED,
+            "take a controller's token",
+            self._ledger.forbidden,
+            "POST",
+            token,
+            body=TOKEN_REQUEST,
+            params=dry,
+        )
 
     def _works(self, actor: Actor) -> None:
         """Unguarded writes and deployments."""
@@ -168,16 +233,31 @@ class Load:
 
     def _life_of(self, actor: Actor, who: Who, namespace: str) -> None:
         name = fresh("app")
-        maps, deployments = path("configmaps", namespace=namespace), path("deployments", namespace=namespace)
+        maps, deployments = (
+            path("configmaps", namespace=namespace),
+            path("deployments", namespace=namespace),
+        )
         actor.ordinary(who, "POST", maps, body=manifest("ConfigMap", name, data={"a": "1"}))
         actor.pause()
         actor.ordinary(who, "POST", deployments, body=deployment(name, "none", replicas=0))
         actor.pause()
         patch: Json = {"metadata": {"annotations": {"example.com/by": actor.api.user}}}
-        actor.ordinary(who, "PATCH", f"{deployments}/{name}", body=patch, content_type="application/merge-patch+json")
+        actor.ordinary(
+            who,
+            "PATCH",
+            f"{deployments}/{name}",
+            body=patch,
+            content_type="application/merge-patch+json",
+        )
         actor.pause()
         if who is Who.AGENTS:  # only the webhook knows that it is own work
-            actor.ask(Who.GUARDED, f"delete {name}", self._ledger.signed, "DELETE", f"{deployments}/{name}")
+            actor.ask(
+                Who.GUARDED,
+                f"delete {name}",
+                self._ledger.signed,
+                "DELETE",
+                f"{deployments}/{name}",
+            )
         else:
             actor.ordinary(who, "DELETE", f"{deployments}/{name}")
         actor.ordinary(who, "DELETE", f"{maps}/{name}")
@@ -189,7 +269,9 @@ class Load:
         self._ledger.changes.append(change)
         admin, bob, sponsor = self._actor("admin"), self._actor("bob"), self._actor("alice")
         url = path("namespaces", change.name)
-        admin.ordinary(Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name))
+        admin.ordinary(
+            Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name)
+        )
         request = self._refused(actor, url, change)
         if not request:
             return
@@ -204,22 +286,36 @@ class Load:
         )
         approval = self._approval(request, "bob", statement)
         change.signed = self._try(
-            lambda: bob.ask(Who.SIGNING, f"bob signs {request}", self._ledger.signature, "POST", path("approvals"), body=approval),
+            lambda: bob.ask(
+                Who.SIGNING,
+                f"bob signs {request}",
+                self._ledger.signature,
+                "POST",
+                path("approvals"),
+                body=approval,
+            ),
             self._ledger.signature,
         )
         if not change.signed:
             return
-        change.executed = self._try(lambda: actor.ask(Who.APPROVED, f"delete {change.name}", self._deleted, "DELETE", url), self._deleted)
+        change.executed = self._try(
+            lambda: actor.ask(Who.APPROVED, f"delete {change.name}", self._deleted, "DELETE", url),
+            self._deleted,
+        )
         if not change.executed or not self._gone(admin, url):
             return
-        admin.ordinary(Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name))
+        admin.ordinary(
+            Who.PEOPLE, "POST", path("namespaces"), body=manifest("Namespace", change.name)
+        )
         change.refused_again = bool(self._refused(actor, url, change))
         admin.ordinary(Who.PEOPLE, "DELETE", url)
 
     def _refused(self, actor: Actor, url: str, change: Change) -> str:
         """Until an answer names the change request."""
         for answer in self._attempts(
-            lambda: actor.ask(Who.GUARDED, f"delete {change.name}, unsigned", self._ledger.unsigned, "DELETE", url)
+            lambda: actor.ask(
+                Who.GUARDED, f"delete {change.name}, unsigned", self._ledger.unsigned, "DELETE", url
+            )
         ):
             verdict = self._ledger.unsigned(answer)
             if answer is not None and verdict is Verdict.RIGHT:
@@ -235,7 +331,9 @@ class Load:
         return self._ledger.signed(answer)
 
     def _statement(self, reader: Actor, request: str) -> str:
-        for answer in self._attempts(lambda: reader.ordinary(Who.PEOPLE, "GET", path("changerequests", request))):
+        for answer in self._attempts(
+            lambda: reader.ordinary(Who.PEOPLE, "GET", path("changerequests", request))
+        ):
             if answer is not None and answer.ok:
                 return str(answer.body["spec"]["statement"])
         return ""
@@ -254,7 +352,9 @@ class Load:
             time.sleep(0.5)
         return False
 
-    def _try(self, ask: Callable[[], Answer | None], judge: Callable[[Answer | None], Verdict]) -> bool:
+    def _try(
+        self, ask: Callable[[], Answer | None], judge: Callable[[Answer | None], Verdict]
+    ) -> bool:
         return any(judge(answer) is Verdict.RIGHT for answer in self._attempts(ask))
 
     def _attempts(self, ask: Callable[[], Answer | None]) -> Iterator[Answer | None]:

@@ -52,7 +52,9 @@ class Nodes:
     def pods(self, process: Process) -> list[Pod]:
         """Those that are not on their way out, by name."""
         found = self._backend._pods(self._admin, process)
-        return sorted((pod for pod in found if "deletionTimestamp" not in pod["metadata"]), key=_name)
+        return sorted(
+            (pod for pod in found if "deletionTimestamp" not in pod["metadata"]), key=_name
+        )
 
     def leader(self) -> Pod:
         """The operator's pod that holds the Lease."""
@@ -66,7 +68,9 @@ class Nodes:
 
     def delete_by_force(self, pod: Pod) -> None:
         url = path("pods", _name(pod), namespace=NAMESPACE)
-        self._admin.delete(url, {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0})
+        self._admin.delete(
+            url, {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}
+        )
 
     def kill(self, *pods: Pod, signal: str = "KILL") -> None:
         """The processes of the pods' containers."""
@@ -75,7 +79,9 @@ class Nodes:
 
     def _pid(self, pod: Pod) -> str:
         container = pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
-        for line in self.execute(pod["spec"]["nodeName"], "ctr", "--namespace", "k8s.io", "tasks", "list").splitlines():
+        for line in self.execute(
+            pod["spec"]["nodeName"], "ctr", "--namespace", "k8s.io", "tasks", "list"
+        ).splitlines():
             task, pid, *_ = line.split()
             if task == container:
                 return pid
@@ -87,7 +93,9 @@ class Nodes:
         the pod too; the kubelet reaches it.
         """
         node, namespace = pod["spec"]["nodeName"], ("nsenter", "-t", self._pid(pod), "-n")
-        service = self._admin.get(path("services", "kubernetes", namespace="default"))["spec"]["clusterIP"]
+        service = self._admin.get(path("services", "kubernetes", namespace="default"))["spec"][
+            "clusterIP"
+        ]
         lost = [("OUTPUT", "-d", service), ("INPUT", "-s", service)]
         if both_ways:
             lost += [("OUTPUT", "-d", self._server_address), ("INPUT", "-s", self._server_address)]
@@ -119,7 +127,9 @@ class Nodes:
         So they start in the order of theirs, and keep them.
         """
         address = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
-        ordered = sorted(nodes, key=lambda node: IPv4Address(docker.run("inspect", address, node).stdout.strip()))
+        ordered = sorted(
+            nodes, key=lambda node: IPv4Address(docker.run("inspect", address, node).stdout.strip())
+        )
         for command in (("stop", "--time", "2", *nodes), *(("start", node) for node in ordered)):
             answer = docker.run(*command, timeout=120)
             if answer.returncode != 0:

@@ -51,7 +51,9 @@ class Outages:
         self._check("helm upgrade that changes nothing repairs it", self._upgrade)
         self._begin("image broken by a bad upgrade")
         good = self._revision()
-        self._check("the bad upgrade alone: the old replicas go on deciding", self._bad_upgrade_alone)
+        self._check(
+            "the bad upgrade alone: the old replicas go on deciding", self._bad_upgrade_alone
+        )
         self._break_image()
         self._check("agents cannot destroy", self._agents_cannot_destroy)
         self._check("helm rollback repairs it", lambda: self._roll_back(good))
@@ -74,23 +76,37 @@ class Outages:
     # --- the outages ------------------------------------------------------------------------------
 
     def _scale_to_zero(self) -> None:
-        self._stage.kubectl("scale", "deployment/countersign-webhook", "--replicas=0", "--namespace", NAMESPACE)
-        waiting.until(lambda: not self._nodes._backend._pods(self._cluster.api, "webhook"), "the webhook was to be gone", timeout=90)
+        self._stage.kubectl(
+            "scale", "deployment/countersign-webhook", "--replicas=0", "--namespace", NAMESPACE
+        )
+        waiting.until(
+            lambda: not self._nodes._backend._pods(self._cluster.api, "webhook"),
+            "the webhook was to be gone",
+            timeout=90,
+        )
 
     def _bad_upgrade_alone(self) -> None:
         self._helm_values({"image": {"tag": BROKEN_TAG}})
         waiting.until(
-            lambda: any(_waits_for_image(pod) for pod in self._nodes.pods("webhook")), "a new pod was to lack its image", timeout=POD_WITHIN
+            lambda: any(_waits_for_image(pod) for pod in self._nodes.pods("webhook")),
+            "a new pod was to lack its image",
+            timeout=POD_WITHIN,
         )
         refused = self._cluster.delete_namespace("kiro", PRECIOUS[0])
-        if refused.status != httpx.codes.FORBIDDEN or "WAITING FOR HUMAN SIGNATURES" not in str(refused.body.get("message")):
-            raise Broken(f"not refused by a decision: {refused.status} {refused.body.get('message')}")
+        if refused.status != httpx.codes.FORBIDDEN or "WAITING FOR HUMAN SIGNATURES" not in str(
+            refused.body.get("message")
+        ):
+            raise Broken(
+                f"not refused by a decision: {refused.status} {refused.body.get('message')}"
+            )
 
     def _break_image(self) -> None:
         """The old replicas are gone too: scaled to zero, then upgraded to what cannot start."""
         self._scale_to_zero()
         self._helm_values({"image": {"tag": BROKEN_TAG}})
-        waiting.until(self._none_runs, "all webhook pods were to lack their image", timeout=POD_WITHIN)
+        waiting.until(
+            self._none_runs, "all webhook pods were to lack their image", timeout=POD_WITHIN
+        )
 
     def _none_runs(self) -> bool:
         pods = self._nodes.pods("webhook")
@@ -106,7 +122,11 @@ class Outages:
 
     def _wait_available(self, deployments: str, name: str) -> None:
         def available() -> bool:
-            return bool(self._cluster.api.get(f"{deployments}/{name}").get("status", {}).get("availableReplicas"))
+            return bool(
+                self._cluster.api.get(f"{deployments}/{name}")
+                .get("status", {})
+                .get("availableReplicas")
+            )
 
         waiting.until(available, f"the Deployment {name} was to run", timeout=POD_WITHIN, pause=0.3)
 
@@ -130,13 +150,18 @@ class Outages:
             self._running(program, node, besides=pid)
         mirror = path("pods", f"kube-scheduler-{node}", namespace="kube-system")
         uid = self._cluster.api.get(mirror)["metadata"]["uid"]
-        self._cluster.api.delete(mirror, {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0})
+        self._cluster.api.delete(
+            mirror, {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}
+        )
         self._wait_system({uid})
 
     def _running(self, program: str, node: str, *, besides: str) -> str:
         """The pid of a program of the control plane, once it runs under another one."""
         waiting.until(
-            lambda: self._nodes.pid_of(node, program) not in ("", besides), f"{program} was to run", timeout=POD_WITHIN, pause=0.5
+            lambda: self._nodes.pid_of(node, program) not in ("", besides),
+            f"{program} was to run",
+            timeout=POD_WITHIN,
+            pause=0.5,
         )
         return self._nodes.pid_of(node, program)
 
@@ -146,9 +171,13 @@ class Outages:
 
         def back() -> bool:
             found = self._cluster.api.list(pods)
-            return not gone & {pod["metadata"]["uid"] for pod in found} and all(_is_ready(pod) for pod in found)
+            return not gone & {pod["metadata"]["uid"] for pod in found} and all(
+                _is_ready(pod) for pod in found
+            )
 
-        waiting.until(back, "the pods of kube-system were to be ready again", timeout=POD_WITHIN, pause=0.5)
+        waiting.until(
+            back, "the pods of kube-system were to be ready again", timeout=POD_WITHIN, pause=0.5
+        )
 
     def _restart_kubelet(self) -> None:
         node = self._nodes.workers[0]
@@ -165,7 +194,12 @@ class Outages:
         self._wait_available(deployments, name)
         started = self._boot(node)
         self._nodes.restart(node)
-        waiting.until(lambda: self._boot(node) not in ("", started), f"{node} was to report its new boot", timeout=POD_WITHIN, pause=0.5)
+        waiting.until(
+            lambda: self._boot(node) not in ("", started),
+            f"{node} was to report its new boot",
+            timeout=POD_WITHIN,
+            pause=0.5,
+        )
         self._stage.wait_whole()
         self._wait_available(deployments, name)
         self._cluster.api_as("dave").delete(f"{deployments}/{name}")
@@ -175,13 +209,21 @@ class Outages:
         were started.
         """
         pods = self._cluster.api.list("/api/v1/pods", fieldSelector=f"spec.nodeName={node}")
-        return str(sum(each["restartCount"] for pod in pods for each in pod["status"].get("containerStatuses", [])))
+        return str(
+            sum(
+                each["restartCount"]
+                for pod in pods
+                for each in pod["status"].get("containerStatuses", [])
+            )
+        )
 
     # --- repair -----------------------------------------------------------------------------------
 
     def _revision(self) -> str:
         """The one that is installed."""
-        listed = json.loads(self._helm("history", RELEASE, "--namespace", NAMESPACE, "--output", "json"))
+        listed = json.loads(
+            self._helm("history", RELEASE, "--namespace", NAMESPACE, "--output", "json")
+        )
         return str(listed[-1]["revision"])
 
     def _upgrade(self) -> None:
@@ -195,7 +237,9 @@ class Outages:
 
     def _wait_repaired(self) -> None:
         for process in chart.PROCESSES:
-            if not self._cluster.api.get(path("deployments", f"countersign-{process}", namespace=NAMESPACE))["spec"]["replicas"]:
+            if not self._cluster.api.get(
+                path("deployments", f"countersign-{process}", namespace=NAMESPACE)
+            )["spec"]["replicas"]:
                 raise Broken(f"helm left the {process} scaled to zero")
         self._stage.wait_whole()
         self._cluster.wait_in_force()
@@ -215,7 +259,9 @@ class Outages:
 
     def _find_pause_image(self) -> str:
         """The sandbox image, which every node has."""
-        names = self._nodes.execute(self._nodes.workers[0], "ctr", "--namespace", "k8s.io", "images", "list", "--quiet").split()
+        names = self._nodes.execute(
+            self._nodes.workers[0], "ctr", "--namespace", "k8s.io", "images", "list", "--quiet"
+        ).split()
         return next(name for name in names if "/pause:" in name)
 
 

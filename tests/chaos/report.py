@@ -20,14 +20,21 @@ class Row:
     complaints: list[str]
 
 
-def row(fault: str, ledger: Ledger, *, begun: float, whole: float | None, gentle: bool, within: float) -> Row:
+def row(
+    fault: str, ledger: Ledger, *, begun: float, whole: float | None, gentle: bool, within: float
+) -> Row:
     """`begun`: when the fault was, on the ledger's clock; `whole`: seconds until every replica and
     node was back, None where they were not.
     """
-    trouble = max((each.ended - begun for each in ledger.asked if each.verdict is not Verdict.RIGHT), default=None)
+    trouble = max(
+        (each.ended - begun for each in ledger.asked if each.verdict is not Verdict.RIGHT),
+        default=None,
+    )
     found = _complaints(ledger, gentle=gentle)
     if trouble is not None and trouble > within:
-        found.append(f"the last answer that was not the usual one came after {trouble:.0f} s, later than {within:.0f} s")
+        found.append(
+            f"the last answer that was not the usual one came after {trouble:.0f} s, later than {within:.0f} s"
+        )
     if whole is None:
         found.append("the cluster was not whole again")
     cells = {
@@ -51,10 +58,18 @@ def _complaints(ledger: Ledger, *, gentle: bool) -> list[str]:
     for verdict in broken:
         of_it = [each for each in ledger.asked if each.verdict is verdict]
         if of_it:
-            found.append(f"{len(of_it)} {verdict}, first: {of_it[0].who}: {of_it[0].what}: {of_it[0].said}")
+            found.append(
+                f"{len(of_it)} {verdict}, first: {of_it[0].who}: {of_it[0].what}: {of_it[0].said}"
+            )
     for change in ledger.changes:
         if not change.done:
-            stood = "never refused again" if change.executed else "never executed" if change.signed else "never signed"
+            stood = (
+                "never refused again"
+                if change.executed
+                else "never executed"
+                if change.signed
+                else "never signed"
+            )
             found.append(f"the approved deletion of {change.name} was {stood}")
     if min(ledger.requests(*AGENTS), ledger.requests(*PEOPLE)) < FEWEST or not ledger.changes:
         found.append("too little was asked meanwhile to say anything")
@@ -81,7 +96,10 @@ class Check:
 
 def outages_markdown(checks: Sequence[Check]) -> str:
     lines = ["| outage | what | seconds | |", "|---|---|---|---|"]
-    lines += [f"| {each.outage} | {each.what} | {each.seconds:.1f} | {'FAILED' if each.why else 'as promised'} |" for each in checks]
+    lines += [
+        f"| {each.outage} | {each.what} | {each.seconds:.1f} | {'FAILED' if each.why else 'as promised'} |"
+        for each in checks
+    ]
     return "\n".join(lines) + "\n"
 
 

@@ -26,7 +26,11 @@ from tests.controlplane.progress import Progress
 
 KUBERNETES: Final[Mapping[str, str]] = {"1.33": "v1.33.13", "1.36": KUBERNETES_VERSION}
 DEFINITIONS: Final = (
-    ("github.com/prometheus-operator/prometheus-operator", "v0.85.0", "example/prometheus-operator-crd/"),
+    (
+        "github.com/prometheus-operator/prometheus-operator",
+        "v0.85.0",
+        "example/prometheus-operator-crd/",
+    ),
     ("github.com/cert-manager/cert-manager", "v1.21.2", "deploy/crds/"),
 )
 GROUPS: Final = {
@@ -87,9 +91,13 @@ def main() -> int:
     for version in VERSIONS:
         archive, source = _module(go, "k8s.io/kubernetes", KUBERNETES[version])
         kinds, definitions = _kubernetes(archive)
-        changed: dict[str, Json | None] = {name: body for name, body in definitions.items() if before.get(name) != body}
+        changed: dict[str, Json | None] = {
+            name: body for name, body in definitions.items() if before.get(name) != body
+        }
         changed |= dict.fromkeys(before.keys() - definitions.keys())
-        _write(FOLDER / f"{version}.json", {"source": source, "kinds": kinds, "definitions": changed})
+        _write(
+            FOLDER / f"{version}.json", {"source": source, "kinds": kinds, "definitions": changed}
+        )
         before = definitions
     sources, kinds, definitions = [], {}, {}
     for module, version, folder in DEFINITIONS:
@@ -103,7 +111,13 @@ def main() -> int:
 
 
 def _module(go: Path, name: str, version: str) -> tuple[Path, str]:
-    answer = subprocess.run([go, "mod", "download", "-json", f"{name}@{version}"], cwd="/", capture_output=True, text=True, check=False)
+    answer = subprocess.run(
+        [go, "mod", "download", "-json", f"{name}@{version}"],
+        cwd="/",
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     told = json.loads(answer.stdout or "{}")
     if answer.returncode or "Zip" not in told:
         raise SystemExit(f"go mod download {name}@{version}: {told.get('Error') or answer.stderr}")
@@ -112,12 +126,18 @@ def _module(go: Path, name: str, version: str) -> tuple[Path, str]:
 
 def _write(file: Path, content: Json) -> None:
     """One definition a line, so that a new version shows as the lines that it changes."""
-    parts = [f'"{key}": {json.dumps(value, sort_keys=True)}' for key, value in content.items() if key != "definitions"]
+    parts = [
+        f'"{key}": {json.dumps(value, sort_keys=True)}'
+        for key, value in content.items()
+        if key != "definitions"
+    ]
     lines = [
         f"{json.dumps(name)}: {json.dumps(body, sort_keys=True, separators=(',', ':'))}"
         for name, body in sorted(content["definitions"].items())
     ]
-    file.write_text("{\n" + ",\n".join([*parts, '"definitions": {\n' + ",\n".join(lines) + "\n}"]) + "\n}\n")
+    file.write_text(
+        "{\n" + ",\n".join([*parts, '"definitions": {\n' + ",\n".join(lines) + "\n}"]) + "\n}\n"
+    )
     print(f"{file}: {len(lines)} definitions, {file.stat().st_size // 1024} KiB")
 
 
@@ -161,11 +181,15 @@ def _custom(archive: Path, folder: str) -> dict[str, Json]:
                 continue
             for made in yaml.load_all(files.read(name), _Loader):
                 spec = (made or {}).get("spec", {})
-                if made and made.get("kind") == "CustomResourceDefinition" and spec["names"]["kind"] in GROUPS.get(spec["group"], ()):
+                if (
+                    made
+                    and made.get("kind") == "CustomResourceDefinition"
+                    and spec["names"]["kind"] in GROUPS.get(spec["group"], ())
+                ):
                     for version in spec["versions"]:
                         if version["served"] and STABLE.fullmatch(version["name"]):
-                            found[f"{spec['group']}/{version['name']}/{spec['names']['kind']}"] = custom(
-                                version["schema"]["openAPIV3Schema"]
+                            found[f"{spec['group']}/{version['name']}/{spec['names']['kind']}"] = (
+                                custom(version["schema"]["openAPIV3Schema"])
                             )
     return found
 
@@ -194,7 +218,9 @@ def _closed(schema: Any) -> Any:
     for word in KEPT:
         if word in schema:
             value = schema[word]
-            kept[word] = [_closed(each) for each in value] if word in ("allOf", "anyOf", "oneOf") else value
+            kept[word] = (
+                [_closed(each) for each in value] if word in ("allOf", "anyOf", "oneOf") else value
+            )
             if word in ("items", "not", "additionalProperties"):
                 kept[word] = _closed(value)
     if schema.get("nullable") and isinstance(kept.get("type"), str):

@@ -21,9 +21,14 @@ from tests.controlplane.progress import Progress
 
 FOLDER: Final = ROOT / "deploy" / "manifests"
 DEFINITIONS: Final = FOLDER / "definitions.yaml"
-VARIANTS: Final[dict[str, dict[str, Any]]] = {"countersign": {}, "countersign-hardened": {"profile": "hardened"}}
+VARIANTS: Final[dict[str, dict[str, Any]]] = {
+    "countersign": {},
+    "countersign-hardened": {"profile": "hardened"},
+}
 _MADE: Final = "# Generated from charts/countersign by `make generate`; do not change it here.\n"
-_MODELS: Final = "# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.\n"
+_MODELS: Final = (
+    "# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.\n"
+)
 _NAMESPACE: Final = f"""---
 apiVersion: v1
 kind: Namespace
@@ -44,7 +49,10 @@ class _Whole(yaml.SafeDumper):
 
 
 def head(name: str) -> str:
-    values = " ".join(f"--set {key}={value}" for key, value in VARIANTS[name].items()) or "no other values"
+    values = (
+        " ".join(f"--set {key}={value}" for key, value in VARIANTS[name].items())
+        or "no other values"
+    )
     return f"""{_MADE}#
 # Countersign without Helm: the chart with an image and {values}. First write the name of an image of your own
 # after `image:` (twice), since nobody has published one. Then apply the definitions, and this file:
@@ -64,7 +72,8 @@ def head(name: str) -> str:
 def definitions() -> dict[Path, str]:
     """A file for each CRD."""
     return {
-        CHART / "crds" / f"{made['spec']['names']['plural']}.yaml": _MODELS + yaml.dump(made, Dumper=_Whole, sort_keys=False, width=140)
+        CHART / "crds" / f"{made['spec']['names']['plural']}.yaml": _MODELS
+        + yaml.dump(made, Dumper=_Whole, sort_keys=False, width=140)
         for made in sorted(crds.manifests(), key=lambda made: str(made["metadata"]["name"]))
     }
 
@@ -73,13 +82,17 @@ def contents(chart: Chart) -> dict[Path, str]:
     made = definitions()
     made[DEFINITIONS] = _MADE + "".join(f"---\n{text}" for text in made.values())
     for name, values in VARIANTS.items():
-        made[FOLDER / f"{name}.yaml"] = head(name) + _NAMESPACE + plain(chart.render(values, "--no-hooks"))
+        made[FOLDER / f"{name}.yaml"] = (
+            head(name) + _NAMESPACE + plain(chart.render(values, "--no-hooks"))
+        )
     return made
 
 
 def plain(rendered: str) -> str:
     """Without what Helm says of itself: these objects are not its own."""
-    text = _SOURCE.sub("", rendered).replace("app.kubernetes.io/managed-by: Helm", "app.kubernetes.io/managed-by: kubectl")
+    text = _SOURCE.sub("", rendered).replace(
+        "app.kubernetes.io/managed-by: Helm", "app.kubernetes.io/managed-by: kubectl"
+    )
     return re.sub(r"\n{2,}(?=---\n)", "\n", text).rstrip("\n") + "\n"
 
 
@@ -88,14 +101,18 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="only say whether they are up to date")
     check = parser.parse_args().check
     stale = []
-    for file, text in contents(Chart(binaries.ensure(["helm"], Progress(quiet=True))["helm"])).items():
+    for file, text in contents(
+        Chart(binaries.ensure(["helm"], Progress(quiet=True))["helm"])
+    ).items():
         if not file.exists() or file.read_text() != text:
             stale.append(str(file.relative_to(ROOT)))
             if not check:
                 file.parent.mkdir(parents=True, exist_ok=True)
                 file.write_text(text)
     if check and stale:
-        print(f"Not what the chart renders: {', '.join(stale)}. Run `make generate`.", file=sys.stderr)
+        print(
+            f"Not what the chart renders: {', '.join(stale)}. Run `make generate`.", file=sys.stderr
+        )
         return 1
     return 0
 

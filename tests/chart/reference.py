@@ -74,7 +74,9 @@ def comments(text: str) -> dict[Path_, str]:
 
 def resolved(node: Schema, schema: Schema) -> Schema:
     """Where a `$ref` leads to, else the node itself."""
-    target: Schema = schema["definitions"][node["$ref"].rsplit("/", 1)[-1]] if "$ref" in node else node
+    target: Schema = (
+        schema["definitions"][node["$ref"].rsplit("/", 1)[-1]] if "$ref" in node else node
+    )
     return target
 
 
@@ -82,7 +84,9 @@ def closed(node: Schema) -> bool:
     return node.get("additionalProperties") is False
 
 
-def documented(values: Mapping[str, Any], schema: Schema, said: Mapping[Path_, str]) -> Iterator[Value]:
+def documented(
+    values: Mapping[str, Any], schema: Schema, said: Mapping[Path_, str]
+) -> Iterator[Value]:
     """Every value in the order of values.yaml; raises KeyError where the schema does not know
     one.
     """
@@ -107,7 +111,11 @@ def described(schema: Schema, values: list[Value]) -> Schema:
     for value in values:
         if id(value.schema) not in done:
             done.add(id(value.schema))
-            rest = {key: part for key, part in value.schema.items() if key not in ("description", "default")}
+            rest = {
+                key: part
+                for key, part in value.schema.items()
+                if key not in ("description", "default")
+            }
             default = {} if isinstance(value.default, dict) else {"default": value.default}
             value.schema.clear()
             value.schema.update({"description": value.comment, **default, **rest})
@@ -132,11 +140,15 @@ def _name_names(node: Any) -> None:
             _name_names(part)
     elif isinstance(node, dict):
         if closed(node) and isinstance(node.get("properties"), dict):
-            names = sorted(node["properties"].keys() - {OF_HELM}) + [OF_HELM] * (OF_HELM in node["properties"])
+            names = sorted(node["properties"].keys() - {OF_HELM}) + [OF_HELM] * (
+                OF_HELM in node["properties"]
+            )
             position = list(node).index("additionalProperties") + 1
             entries = [(key, part) for key, part in node.items() if key != "propertyNames"]
             node.clear()
-            node.update([*entries[:position], ("propertyNames", {"enum": names}), *entries[position:]])
+            node.update(
+                [*entries[:position], ("propertyNames", {"enum": names}), *entries[position:]]
+            )
         for part in node.values():
             _name_names(part)
 
@@ -151,7 +163,10 @@ def written(tree: Any, indent: int = 0, used: int = 0) -> str:
         parts = [inside + written(part, indent + 2) for part in tree]
     else:
         keys = {key: json.dumps(key) + ": " for key in tree}
-        parts = [inside + keys[key] + written(part, indent + 2, len(keys[key])) for key, part in tree.items()]
+        parts = [
+            inside + keys[key] + written(part, indent + 2, len(keys[key]))
+            for key, part in tree.items()
+        ]
     begin, end = "[]" if isinstance(tree, list) else "{}"
     return begin + "\n" + ",\n".join(parts) + "\n" + " " * indent + end
 
@@ -173,9 +188,19 @@ def _table(values: list[Value], schema: Schema) -> str:
     lines = ["| value | default (other choices) | meaning |", "|---|---|---|"]
     for value in values:
         default = f"`{json.dumps(value.default, ensure_ascii=False)}`"
-        others = [f"`{json.dumps(each) if each == '' else each}`" for each in choices(value.schema, schema) if each != value.default]
-        cells = [f"`{value.name}`", f"{default} ({', '.join(others)})" if others else default, _linked(value.comment)]
-        lines.append("| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |")
+        others = [
+            f"`{json.dumps(each) if each == '' else each}`"
+            for each in choices(value.schema, schema)
+            if each != value.default
+        ]
+        cells = [
+            f"`{value.name}`",
+            f"{default} ({', '.join(others)})" if others else default,
+            _linked(value.comment),
+        ]
+        lines.append(
+            "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"
+        )
     return "\n".join(lines) + "\n"
 
 
@@ -195,22 +220,31 @@ def choices(node: Schema, schema: Schema) -> list[str]:
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(
-        prog="python -m tests.chart.reference", description="Carry the comments of values.yaml on, or compare."
+        prog="python -m tests.chart.reference",
+        description="Carry the comments of values.yaml on, or compare.",
     )
-    parser.add_argument("--check", action="store_true", help="write nothing; fail where a file differs")
+    parser.add_argument(
+        "--check", action="store_true", help="write nothing; fail where a file differs"
+    )
     options = parser.parse_args(arguments)
     text, schema = VALUES.read_text(), json.loads(SCHEMA.read_text())
     accept(schema, yaml.safe_load(WITHOUT_EFFECT.read_text()))
     try:
         values = list(documented(yaml.load(text, yaml.CSafeLoader), schema, comments(text)))
     except KeyError as error:
-        sys.stderr.write(f"{SCHEMA} does not know {error}, which stands in {VALUES}: say there what it may be.\n")
+        sys.stderr.write(
+            f"{SCHEMA} does not know {error}, which stands in {VALUES}: say there what it may be.\n"
+        )
         return 1
     wanted = {SCHEMA: written(described(schema, values)) + "\n", PAGE: page(schema, values)}
-    stale = [file for file, content in wanted.items() if not file.exists() or file.read_text() != content]
+    stale = [
+        file for file, content in wanted.items() if not file.exists() or file.read_text() != content
+    ]
     for file in stale:
         if options.check:
-            sys.stderr.write(f"{file} is not what values.yaml says: run `make generate` and commit the result.\n")
+            sys.stderr.write(
+                f"{file} is not what values.yaml says: run `make generate` and commit the result.\n"
+            )
         else:
             file.write_text(wanted[file])
     return 1 if options.check and stale else 0

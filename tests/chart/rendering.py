@@ -44,8 +44,15 @@ class Chart:
         """
         key = kubernetes + json.dumps(values)
         if key not in self.rendered:
-            text = self._run("template", values, "--no-hooks", *(["--kube-version", kubernetes] if kubernetes else []))
-            self.rendered[key] = json.dumps([obj for obj in yaml.load_all(text, yaml.CSafeLoader) if obj])
+            text = self._run(
+                "template",
+                values,
+                "--no-hooks",
+                *(["--kube-version", kubernetes] if kubernetes else []),
+            )
+            self.rendered[key] = json.dumps(
+                [obj for obj in yaml.load_all(text, yaml.CSafeLoader) if obj]
+            )
         found: list[Object] = json.loads(self.rendered[key])
         return found
 
@@ -59,8 +66,12 @@ class Chart:
 
     def hooks(self, values: Values = NAMED) -> list[Object]:
         """What Helm makes at times of its own. Raises Refused."""
-        every = [obj for obj in yaml.load_all(self._run("template", values), yaml.CSafeLoader) if obj]
-        return [obj for obj in every if "helm.sh/hook" in (obj["metadata"].get("annotations") or {})]
+        every = [
+            obj for obj in yaml.load_all(self._run("template", values), yaml.CSafeLoader) if obj
+        ]
+        return [
+            obj for obj in every if "helm.sh/hook" in (obj["metadata"].get("annotations") or {})
+        ]
 
     def render(self, values: Values, *flags: str) -> str:
         """With flags of `helm template`; as text. Raises Refused."""
@@ -71,7 +82,11 @@ class Chart:
 
         Raises Refused, and AssertionError where there is not one.
         """
-        found = [obj for obj in self.objects(values) if (obj["kind"], obj["metadata"]["name"]) == (kind, name)]
+        found = [
+            obj
+            for obj in self.objects(values)
+            if (obj["kind"], obj["metadata"]["name"]) == (kind, name)
+        ]
         assert len(found) == 1, f"{len(found)} objects {kind} {name}"
         return found[0]
 
@@ -80,7 +95,9 @@ class Chart:
 
     def notes(self, values: Values = NAMED, *, namespace: str = NAMESPACE) -> str:
         """What Helm says at the end of an installation. Raises Refused."""
-        return self._run("install", values, "--dry-run=client", "--namespace", namespace).partition("\nNOTES:\n")[2]
+        return self._run("install", values, "--dry-run=client", "--namespace", namespace).partition(
+            "\nNOTES:\n"
+        )[2]
 
     def lint(self, values: Values = NAMED) -> str:
         """Raises Refused."""
@@ -95,7 +112,9 @@ class Chart:
     def _ask(self, command: str, values: Values, *flags: str) -> str:
         with tempfile.TemporaryDirectory() as home:
             file = Path(home) / "values.json"
-            file.write_text(json.dumps({**values, "image": {"repository": IMAGE, **values.get("image", {})}}))
+            file.write_text(
+                json.dumps({**values, "image": {"repository": IMAGE, **values.get("image", {})}})
+            )
             release = [CHART] if command == "lint" else ["countersign", CHART]
             homes = {f"HELM_{name}_HOME": home for name in ("CACHE", "CONFIG", "DATA")}
             answer = subprocess.run(

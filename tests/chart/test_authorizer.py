@@ -20,15 +20,21 @@ def operators(chart: Chart, values: dict[str, Any]) -> set[Any]:
 def test_nothing_of_it_is_there_unless_chosen(chart: Chart) -> None:
     assert ("ConfigMap", "countersign-authorizer") not in chart.names()
     held = granted(chart, "countersign-operator", "Role")
-    assert not [grant for grant in held if grant[1] == "services" or grant[3] == "countersign-authorizer"]
+    assert not [
+        grant for grant in held if grant[1] == "services" or grant[3] == "countersign-authorizer"
+    ]
     for process in PROCESSES:
         assert environment(chart, process)["COUNTERSIGN_AUTHORIZER"] == "false"
 
 
 def test_chosen_it_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None:
-    assert chart.names({**NAMED, **CHOSEN}) - chart.names() == {("ConfigMap", "countersign-authorizer")}
+    assert chart.names({**NAMED, **CHOSEN}) - chart.names() == {
+        ("ConfigMap", "countersign-authorizer")
+    }
     made = chart.find("ConfigMap", "countersign-authorizer", {**NAMED, **CHOSEN})
-    assert "data" not in made, "the operator fills it in: an upgrade would fight over what stands here"
+    assert "data" not in made, (
+        "the operator fills it in: an upgrade would fight over what stands here"
+    )
     assert operators(chart, CHOSEN) - operators(chart, {}) == {
         ("", "configmaps", "get", "countersign-authorizer"),
         ("", "configmaps", "patch", "countersign-authorizer"),
@@ -38,8 +44,13 @@ def test_chosen_it_adds_an_empty_config_map_and_two_grants(chart: Chart) -> None
 
 @pytest.mark.parametrize("process", PROCESSES)
 def test_both_processes_are_told(chart: Chart, process: str) -> None:
-    told = environment(chart, process, {"authorizer": {"enabled": True, "folder": "/var/lib/countersign"}})
-    assert (told["COUNTERSIGN_AUTHORIZER"], told["COUNTERSIGN_AUTHORIZER_FOLDER"]) == ("true", "/var/lib/countersign")
+    told = environment(
+        chart, process, {"authorizer": {"enabled": True, "folder": "/var/lib/countersign"}}
+    )
+    assert (told["COUNTERSIGN_AUTHORIZER"], told["COUNTERSIGN_AUTHORIZER_FOLDER"]) == (
+        "true",
+        "/var/lib/countersign",
+    )
 
 
 def test_the_service_keeps_its_address_where_one_is_given(chart: Chart) -> None:

@@ -27,17 +27,24 @@ def test_the_port_of_the_pods_is_ones_own(chart: Chart) -> None:
     policy = chart.find("NetworkPolicy", "countersign-webhook", {**NAMED, **values})
     assert policy["spec"]["ingress"][0]["ports"] == [{"port": port, "protocol": "TCP"}]
     (served,) = chart.find("Service", "countersign-webhook", {**NAMED, **values})["spec"]["ports"]
-    assert (served["port"], served["targetPort"]) == (443, "https"), "what the webhook configuration names stays"
+    assert (served["port"], served["targetPort"]) == (443, "https"), (
+        "what the webhook configuration names stays"
+    )
 
 
 def test_on_the_nodes_own_network(chart: Chart) -> None:
     spec = pod(chart, "webhook", ON_NODES)
     assert (spec["hostNetwork"], spec["dnsPolicy"]) == (True, "ClusterFirstWithHostNet")
     assert spec["affinity"]["podAntiAffinity"] == {
-        "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "kubernetes.io/hostname", "labelSelector": selector("webhook")}]
+        "requiredDuringSchedulingIgnoredDuringExecution": [
+            {"topologyKey": "kubernetes.io/hostname", "labelSelector": selector("webhook")}
+        ]
     }
     # With as many nodes as replicas a new one would wait for ever for a port to become free.
-    assert deployment(chart, "webhook", ON_NODES)["strategy"]["rollingUpdate"] == {"maxUnavailable": 1, "maxSurge": 0}
+    assert deployment(chart, "webhook", ON_NODES)["strategy"]["rollingUpdate"] == {
+        "maxUnavailable": 1,
+        "maxSurge": 0,
+    }
     assert container(chart, "webhook", ON_NODES)["ports"][0]["containerPort"] == 10260
 
 
@@ -46,9 +53,16 @@ def test_the_operator_is_never_on_the_nodes_network(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize("process", PROCESSES)
-@pytest.mark.parametrize(("address", "all_of_its_family"), [("10.244.0.7", "0.0.0.0"), ("fd00:10:244::7", "::")])
-def test_a_cluster_of_ipv6_alone(chart: Chart, process: str, address: str, all_of_its_family: str) -> None:
-    settings = read({**environment(chart, process, address=address), "KUBERNETES_SERVICE_HOST": address}, listen="127.0.0.1:1")
+@pytest.mark.parametrize(
+    ("address", "all_of_its_family"), [("10.244.0.7", "0.0.0.0"), ("fd00:10:244::7", "::")]
+)
+def test_a_cluster_of_ipv6_alone(
+    chart: Chart, process: str, address: str, all_of_its_family: str
+) -> None:
+    settings = read(
+        {**environment(chart, process, address=address), "KUBERNETES_SERVICE_HOST": address},
+        listen="127.0.0.1:1",
+    )
     assert settings.listen_host == all_of_its_family
     assert settings.listen_port == container(chart, process)["ports"][0]["containerPort"]
 
@@ -59,13 +73,21 @@ def test_a_cluster_of_ipv6_alone(chart: Chart, process: str, address: str, all_o
 @pytest.mark.parametrize("process", PROCESSES)
 def test_meshes_are_kept_out_as_shipped(chart: Chart, process: str) -> None:
     template = deployment(chart, process)["template"]["metadata"]
-    assert {"sidecar.istio.io/inject": "false", "istio.io/dataplane-mode": "none"}.items() <= template["labels"].items()
+    assert {
+        "sidecar.istio.io/inject": "false",
+        "istio.io/dataplane-mode": "none",
+    }.items() <= template["labels"].items()
     ours = {"kube-countersign.dev/answers": "/rules"} if process == "webhook" else {}
     assert template["annotations"] == {"linkerd.io/inject": "disabled", **ours}
 
 
 def test_what_keeps_a_mesh_out_can_be_taken_away(chart: Chart) -> None:
-    values: dict[str, Any] = {"webhook": {"podAnnotations": {"linkerd.io/inject": None}, "podLabels": {"sidecar.istio.io/inject": None}}}
+    values: dict[str, Any] = {
+        "webhook": {
+            "podAnnotations": {"linkerd.io/inject": None},
+            "podLabels": {"sidecar.istio.io/inject": None},
+        }
+    }
     template = deployment(chart, "webhook", values)["template"]["metadata"]
     assert "linkerd.io/inject" not in template["annotations"]
     assert "sidecar.istio.io/inject" not in template["labels"]
@@ -75,11 +97,23 @@ def test_what_keeps_a_mesh_out_can_be_taken_away(chart: Chart) -> None:
 
 
 def test_common_labels_are_on_everything_and_select_nothing(chart: Chart) -> None:
-    everything: dict[str, Any] = {**NAMED, **AUTO, "commonLabels": {"team": "platform", "example.com/cost": "42"}}
+    everything: dict[str, Any] = {
+        **NAMED,
+        **AUTO,
+        "commonLabels": {"team": "platform", "example.com/cost": "42"},
+    }
     objects = chart.objects(everything)
-    assert {obj["kind"] for obj in objects} > {"Deployment", "ClusterRole", "ProtectedEnvironment", "PodMonitor", "PrometheusRule"}
+    assert {obj["kind"] for obj in objects} > {
+        "Deployment",
+        "ClusterRole",
+        "ProtectedEnvironment",
+        "PodMonitor",
+        "PrometheusRule",
+    }
     for obj in objects:
-        assert {"team": "platform", "example.com/cost": "42"}.items() <= obj["metadata"]["labels"].items(), obj["metadata"]["name"]
+        assert {"team": "platform", "example.com/cost": "42"}.items() <= obj["metadata"][
+            "labels"
+        ].items(), obj["metadata"]["name"]
     for process in PROCESSES:
         spec = deployment(chart, process, everything)
         assert spec["template"]["metadata"]["labels"]["team"] == "platform"
@@ -90,12 +124,21 @@ def test_a_label_of_a_part_goes_before_the_common_one_and_is_written_once(chart:
     """Flux and kustomize refuse YAML that names a key twice."""
     labels = {"team": "sre"}
     parts: dict[str, Any] = {process: {"podLabels": labels} for process in PROCESSES}
-    values = {**NAMED, **{name: {"enabled": True, "labels": labels} for name in AUTO}, **parts, "commonLabels": {"team": "platform"}}
+    values = {
+        **NAMED,
+        **{name: {"enabled": True, "labels": labels} for name in AUTO},
+        **parts,
+        "commonLabels": {"team": "platform"},
+    }
     for kind, name in (("PodMonitor", "countersign-webhook"), ("PrometheusRule", "countersign")):
         assert chart.find(kind, name, values)["metadata"]["labels"]["team"] == "sre"
     for process in PROCESSES:
         assert deployment(chart, process, values)["template"]["metadata"]["labels"]["team"] == "sre"
-        written = chart.render(values, "--show-only", f"templates/{process}.yaml").partition("  template:\n")[2].partition("    spec:\n")[0]
+        written = (
+            chart.render(values, "--show-only", f"templates/{process}.yaml")
+            .partition("  template:\n")[2]
+            .partition("    spec:\n")[0]
+        )
         assert written.count("team: ") == 1
 
 
@@ -109,24 +152,40 @@ ALERTS = yaml.load((CHART / "files" / "alerts.yaml").read_text(), yaml.CSafeLoad
 
 
 def test_without_the_prometheus_operator_nothing_of_it_is_there(chart: Chart) -> None:
-    assert not {kind for kind, _ in chart.names()} & {"PodMonitor", "ServiceMonitor", "PrometheusRule"}
+    assert not {kind for kind, _ in chart.names()} & {
+        "PodMonitor",
+        "ServiceMonitor",
+        "PrometheusRule",
+    }
 
 
 def test_the_alerts_bring_the_metrics_that_they_need(chart: Chart) -> None:
     alone = AUTO["prometheusRule"]
     for process in PROCESSES:
-        monitor = chart.find("PodMonitor", f"countersign-{process}", {**NAMED, "prometheusRule": alone})
+        monitor = chart.find(
+            "PodMonitor", f"countersign-{process}", {**NAMED, "prometheusRule": alone}
+        )
         assert monitor["metadata"]["labels"]["release"] == "kube-prometheus-stack"
-    assert "PodMonitor" not in {kind for kind, _ in chart.names({**NAMED, "prometheusRule": {**alone, "ownScraping": True}})}
-    assert "metricsFrom" in chart.notes({**NAMED, "prometheusRule": alone, "networkPolicy": {"from": ["10.0.0.1/32"]}})
+    assert "PodMonitor" not in {
+        kind for kind, _ in chart.names({**NAMED, "prometheusRule": {**alone, "ownScraping": True}})
+    }
+    assert "metricsFrom" in chart.notes(
+        {**NAMED, "prometheusRule": alone, "networkPolicy": {"from": ["10.0.0.1/32"]}}
+    )
     assert "prometheusRule.docsUrl" in chart.notes({**NAMED, "prometheusRule": alone})
 
 
 @pytest.mark.parametrize("end", ["", "/"])
 def test_each_alert_links_the_teams_copy_of_the_manual(chart: Chart, end: str) -> None:
-    values = {**NAMED, "prometheusRule": {"enabled": True, "docsUrl": f"https://git.example.com/docs{end}"}}
+    values = {
+        **NAMED,
+        "prometheusRule": {"enabled": True, "docsUrl": f"https://git.example.com/docs{end}"},
+    }
     for rule in chart.find("PrometheusRule", "countersign", values)["spec"]["groups"][0]["rules"]:
-        assert rule["annotations"]["runbook_url"] == f"https://git.example.com/docs/operations.md#{rule['alert'].lower()}"
+        assert (
+            rule["annotations"]["runbook_url"]
+            == f"https://git.example.com/docs/operations.md#{rule['alert'].lower()}"
+        )
 
 
 def test_with_it_both_processes_are_read(chart: Chart) -> None:
@@ -137,18 +196,34 @@ def test_with_it_both_processes_are_read(chart: Chart) -> None:
         (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
         assert endpoint["port"] == container(chart, process)["ports"][0]["name"] == port
         assert (endpoint["path"], endpoint["interval"]) == ("/metrics", "30s")
-    assert "tlsConfig" not in chart.find("PodMonitor", "countersign-operator", {**NAMED, **AUTO})["spec"]["podMetricsEndpoints"][0]
+    assert (
+        "tlsConfig"
+        not in chart.find("PodMonitor", "countersign-operator", {**NAMED, **AUTO})["spec"][
+            "podMetricsEndpoints"
+        ][0]
+    )
 
 
 def test_the_webhooks_port_is_verified(chart: Chart) -> None:
-    (endpoint,) = chart.find("PodMonitor", "countersign-webhook", {**NAMED, **AUTO})["spec"]["podMetricsEndpoints"]
+    (endpoint,) = chart.find("PodMonitor", "countersign-webhook", {**NAMED, **AUTO})["spec"][
+        "podMetricsEndpoints"
+    ]
     assert endpoint["scheme"] == "https"
     assert endpoint["tlsConfig"] == {
         "serverName": "countersign-webhook.countersign.svc",
         "ca": {"secret": {"name": "countersign-webhook-tls", "key": "ca.crt"}},
     }
-    own: dict[str, Any] = {**NAMED, "podMonitor": {"enabled": True, "interval": "1m", "tlsConfig": {"insecureSkipVerify": True}}}
-    (endpoint,) = chart.find("PodMonitor", "countersign-webhook", own)["spec"]["podMetricsEndpoints"]
+    own: dict[str, Any] = {
+        **NAMED,
+        "podMonitor": {
+            "enabled": True,
+            "interval": "1m",
+            "tlsConfig": {"insecureSkipVerify": True},
+        },
+    }
+    (endpoint,) = chart.find("PodMonitor", "countersign-webhook", own)["spec"][
+        "podMetricsEndpoints"
+    ]
     assert (endpoint["tlsConfig"], endpoint["interval"]) == ({"insecureSkipVerify": True}, "1m")
 
 
@@ -163,13 +238,24 @@ def test_the_rule_is_the_file(chart: Chart) -> None:
     ("image", "reference"),
     [
         ({}, f"{IMAGE}:0.1.0"),
-        ({"repository": "registry.example.com:5000/mirror/countersign", "tag": "1"}, "registry.example.com:5000/mirror/countersign:1"),
-        ({"repository": "registry.example.com:5000/countersign:0.1.0-5f0c"}, "registry.example.com:5000/countersign:0.1.0-5f0c"),
+        (
+            {"repository": "registry.example.com:5000/mirror/countersign", "tag": "1"},
+            "registry.example.com:5000/mirror/countersign:1",
+        ),
+        (
+            {"repository": "registry.example.com:5000/countersign:0.1.0-5f0c"},
+            "registry.example.com:5000/countersign:0.1.0-5f0c",
+        ),
         ({"tag": "main", "digest": "sha256:" + "a" * 64}, f"{IMAGE}@sha256:{'a' * 64}"),
-        ({"repository": f"ghcr.io/example/countersign@sha256:{'b' * 64}"}, f"ghcr.io/example/countersign@sha256:{'b' * 64}"),
+        (
+            {"repository": f"ghcr.io/example/countersign@sha256:{'b' * 64}"},
+            f"ghcr.io/example/countersign@sha256:{'b' * 64}",
+        ),
     ],
 )
-def test_there_is_one_image_whatever_is_switched_on(chart: Chart, image: dict[str, str], reference: str) -> None:
+def test_there_is_one_image_whatever_is_switched_on(
+    chart: Chart, image: dict[str, str], reference: str
+) -> None:
     """To mirror it is to have all of it."""
     text = yaml.safe_dump(chart.objects({**NAMED, **AUTO, "image": image}))
     assert re.findall(r"^ *-? *image: (.*)$", text, re.MULTILINE) == [reference] * 2

@@ -27,17 +27,25 @@ def named() -> Iterator[str]:
     for file in SOURCE.rglob("*.py"):
         yield from re.findall(r"\{MANUAL\}([\w-]+\.md(?:#[\w-]+)?)", file.read_text())
     for file in (file for file in CHART.rglob("*") if file.is_file()):
-        yield from re.findall(r"(?:\bdocs/|\$manual \}\}|%s)([\w-]+\.md(?:#[\w-]+)?)", file.read_text())
+        yield from re.findall(
+            r"(?:\bdocs/|\$manual \}\}|%s)([\w-]+\.md(?:#[\w-]+)?)", file.read_text()
+        )
 
 
 def test_each_page_is_there() -> None:
     links = set(named())
-    assert {"breaking-glass.md", "operations.md#countersignnoleader", "operations.md#countersignglassbroken"} <= links
+    assert {
+        "breaking-glass.md",
+        "operations.md#countersignnoleader",
+        "operations.md#countersignglassbroken",
+    } <= links
     assert [link for link in links if not _resolves(*link.partition("#"))] == []
 
 
 def _resolves(name: str, _: str, section: str) -> bool:
-    return (ROOT / "docs" / name).exists() and (not section or section in page(f"docs/{name}").anchors())
+    return (ROOT / "docs" / name).exists() and (
+        not section or section in page(f"docs/{name}").anchors()
+    )
 
 
 def test_the_code_has_the_address_in_one_place() -> None:
@@ -50,7 +58,11 @@ def test_the_code_has_the_address_in_one_place() -> None:
 def _texts(tree: ast.AST) -> Iterator[str]:
     comments = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     for node in ast.walk(tree):
-        if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in comments:
+        if (
+            isinstance(node, ast.Constant)
+            and isinstance(node.value, str)
+            and id(node) not in comments
+        ):
             yield node.value
 
 
@@ -58,13 +70,31 @@ def test_a_published_chart_sends_people_to_the_web(chart: Chart, tmp_path: Path)
     shutil.copytree(CHART, tmp_path / "countersign")
     definition = tmp_path / "countersign/Chart.yaml"
     definition.write_text(yaml.safe_dump({**yaml.safe_load(definition.read_text()), "home": HOME}))
-    values = ["--set", f"image.repository={IMAGE},prometheusRule.enabled=true", "--api-versions", "monitoring.coreos.com/v1"]
+    values = [
+        "--set",
+        f"image.repository={IMAGE},prometheusRule.enabled=true",
+        "--api-versions",
+        "monitoring.coreos.com/v1",
+    ]
     command = [chart.helm, "template", "x", tmp_path / "countersign", *values]
-    shown = subprocess.run(command, capture_output=True, text=True, check=True, env={"HOME": str(tmp_path)}).stdout
-    [alerts] = [made["spec"] for made in yaml.safe_load_all(shown) if made and made["kind"] == "PrometheusRule"]
-    runbooks = [rule["annotations"][key] for group in alerts["groups"] for rule in group["rules"] for key in ("runbook", "runbook_url")]
+    shown = subprocess.run(
+        command, capture_output=True, text=True, check=True, env={"HOME": str(tmp_path)}
+    ).stdout
+    [alerts] = [
+        made["spec"]
+        for made in yaml.safe_load_all(shown)
+        if made and made["kind"] == "PrometheusRule"
+    ]
+    runbooks = [
+        rule["annotations"][key]
+        for group in alerts["groups"]
+        for rule in group["rules"]
+        for key in ("runbook", "runbook_url")
+    ]
     assert runbooks
-    assert [each for each in runbooks if not each.startswith(f"{HOME}/blob/HEAD/docs/operations.md#")] == []
+    assert [
+        each for each in runbooks if not each.startswith(f"{HOME}/blob/HEAD/docs/operations.md#")
+    ] == []
 
 
 def test_a_published_program_does_too() -> None:

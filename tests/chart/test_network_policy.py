@@ -12,19 +12,30 @@ PORTS = {"webhook": 8443, "operator": 8080}
 
 
 def policy(chart: Chart, process: str, **values: Any) -> dict[str, Any]:
-    found: dict[str, Any] = chart.find("NetworkPolicy", f"countersign-{process}", {**NAMED, "networkPolicy": values})["spec"]
+    found: dict[str, Any] = chart.find(
+        "NetworkPolicy", f"countersign-{process}", {**NAMED, "networkPolicy": values}
+    )["spec"]
     return found
 
 
 @pytest.mark.parametrize("process", PORTS)
-def test_as_shipped_everybody_reaches_the_port_and_the_way_out_is_open(chart: Chart, process: str) -> None:
+def test_as_shipped_everybody_reaches_the_port_and_the_way_out_is_open(
+    chart: Chart, process: str
+) -> None:
     spec = policy(chart, process)
     assert spec["policyTypes"] == ["Ingress"]
-    assert spec["ingress"] == [{"ports": [{"port": PORTS[process], "protocol": "TCP"}]}], "no `from`: every source"
+    assert spec["ingress"] == [{"ports": [{"port": PORTS[process], "protocol": "TCP"}]}], (
+        "no `from`: every source"
+    )
     assert "egress" not in spec
     selected = spec["podSelector"]["matchLabels"]
-    assert selected == chart.find("Deployment", f"countersign-{process}")["spec"]["selector"]["matchLabels"]
-    (listening,) = chart.find("Deployment", f"countersign-{process}")["spec"]["template"]["spec"]["containers"][0]["ports"]
+    assert (
+        selected
+        == chart.find("Deployment", f"countersign-{process}")["spec"]["selector"]["matchLabels"]
+    )
+    (listening,) = chart.find("Deployment", f"countersign-{process}")["spec"]["template"]["spec"][
+        "containers"
+    ][0]["ports"]
     assert listening["containerPort"] == PORTS[process]
 
 
@@ -32,15 +43,22 @@ def test_from_where_the_api_server_calls(chart: Chart) -> None:
     values: dict[str, Any] = {"from": ["10.0.0.1/32", "fd00::1/128"]}
     blocks = [{"ipBlock": {"cidr": cidr}} for cidr in values["from"]]
     assert policy(chart, "webhook", **values)["ingress"][0]["from"] == blocks
-    assert "from" not in policy(chart, "operator", **values)["ingress"][0], "the API server never calls the operator"
+    assert "from" not in policy(chart, "operator", **values)["ingress"][0], (
+        "the API server never calls the operator"
+    )
 
 
 def test_who_reads_metrics_reaches_both(chart: Chart) -> None:
     peer = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}
     narrow: dict[str, Any] = {"from": ["10.0.0.1/32"], "metricsFrom": [peer]}
-    assert policy(chart, "webhook", **narrow)["ingress"][0]["from"] == [{"ipBlock": {"cidr": "10.0.0.1/32"}}, peer]
+    assert policy(chart, "webhook", **narrow)["ingress"][0]["from"] == [
+        {"ipBlock": {"cidr": "10.0.0.1/32"}},
+        peer,
+    ]
     assert policy(chart, "operator", **narrow)["ingress"][0]["from"] == [peer]
-    assert "from" not in policy(chart, "webhook", metricsFrom=[peer])["ingress"][0], "or the API server would be shut out"
+    assert "from" not in policy(chart, "webhook", metricsFrom=[peer])["ingress"][0], (
+        "or the API server would be shut out"
+    )
 
 
 @pytest.mark.parametrize("process", PORTS)

@@ -15,13 +15,26 @@ from tests.chart.rendering import CHART, IMAGE, NAMED, Chart
 from tests.docs.pages import page
 
 
-def test_commands_come_next_that_register_two_reviewers(chart: Chart, capsys: pytest.CaptureFixture[str]) -> None:
+def test_commands_come_next_that_register_two_reviewers(
+    chart: Chart, capsys: pytest.CaptureFixture[str]
+) -> None:
     notes = chart.notes()
     first, *rest = notes.splitlines()
-    assert first.startswith("Countersign 0.1.0 is installed on prod-eu-1. Agents that you register delete nothing")
+    assert first.startswith(
+        "Countersign 0.1.0 is installed on prod-eu-1. Agents that you register delete nothing"
+    )
     assert "until a second human has signed" in first
-    commands = [shlex.split(line, comments=True) for line in rest if line.startswith("  kubectl countersign ")]
-    assert [words[2:4] for words in commands] == [["add", "agent"], ["add", "reviewer"], ["add", "reviewer"], ["doctor"]]
+    commands = [
+        shlex.split(line, comments=True)
+        for line in rest
+        if line.startswith("  kubectl countersign ")
+    ]
+    assert [words[2:4] for words in commands] == [
+        ["add", "agent"],
+        ["add", "reviewer"],
+        ["add", "reviewer"],
+        ["doctor"],
+    ]
     for words in commands:  # each with flags that there are
         with pytest.raises(SystemExit) as stopped:
             main([*words[2:], "--help"])
@@ -41,17 +54,34 @@ def test_a_value_without_effect_is_taken_and_named(chart: Chart) -> None:
     assert "has no effect" not in chart.notes()
 
 
-@pytest.mark.parametrize(("image", "told"), [("", True), ("image.tag=v2", False), (f"image.digest=sha256:{'0' * 64}", False)])
-def test_an_upgrade_tells_that_nodes_keep_what_they_have(chart: Chart, tmp_path: Path, image: str, told: bool) -> None:
+@pytest.mark.parametrize(
+    ("image", "told"),
+    [("", True), ("image.tag=v2", False), (f"image.digest=sha256:{'0' * 64}", False)],
+)
+def test_an_upgrade_tells_that_nodes_keep_what_they_have(
+    chart: Chart, tmp_path: Path, image: str, told: bool
+) -> None:
     """Each chart of the tree has the same version: without a new tag, the old code goes on under a
     new chart.
     """
     shutil.copytree(CHART, tmp_path / "chart")
     shutil.move(tmp_path / "chart/templates/NOTES.txt", tmp_path / "chart/notes")
-    (tmp_path / "chart/templates/shown.yaml").write_text('notes: {{ tpl (.Files.Get "notes") . | quote }}')
-    command: list[str | Path] = [chart.helm, "template", "x", tmp_path / "chart", "--is-upgrade", "--show-only", "templates/shown.yaml"]
+    (tmp_path / "chart/templates/shown.yaml").write_text(
+        'notes: {{ tpl (.Files.Get "notes") . | quote }}'
+    )
+    command: list[str | Path] = [
+        chart.helm,
+        "template",
+        "x",
+        tmp_path / "chart",
+        "--is-upgrade",
+        "--show-only",
+        "templates/shown.yaml",
+    ]
     values = ["--set", f"image.repository={IMAGE},{image}".rstrip(",")]
-    shown = subprocess.run([*command, *values], capture_output=True, text=True, check=True, env={"HOME": str(tmp_path)})
+    shown = subprocess.run(
+        [*command, *values], capture_output=True, text=True, check=True, env={"HOME": str(tmp_path)}
+    )
     notes = yaml.safe_load(shown.stdout)["notes"]
     assert "Is it in force, and what is open?" in notes
     assert ("If you built that anew, it needs a new tag" in notes) is told
@@ -68,12 +98,16 @@ def test_it_is_short(chart: Chart) -> None:
 
 
 @pytest.mark.parametrize(("values", "told"), [({}, True), (NAMED, False)])
-def test_a_cluster_without_a_name_is_told_how_to_get_one(chart: Chart, values: dict[str, str], told: bool) -> None:
+def test_a_cluster_without_a_name_is_told_how_to_get_one(
+    chart: Chart, values: dict[str, str], told: bool
+) -> None:
     assert ("--set clusterName=prod-eu-1" in chart.notes(values)) == told
 
 
 def test_where_others_live_it_says_what_agents_lose(chart: Chart) -> None:
-    assert "Agents write nothing in the namespace default from now on" in chart.notes(namespace="default")
+    assert "Agents write nothing in the namespace default from now on" in chart.notes(
+        namespace="default"
+    )
     assert "Agents write nothing" not in chart.notes()
 
 
@@ -81,14 +115,24 @@ def test_it_says_when_prometheus_does_not_reach_the_webhook(chart: Chart) -> Non
     monitored = {**NAMED, "podMonitor": {"enabled": True}}
     narrowed, prometheus = {"from": ["10.0.0.1/32"]}, {"metricsFrom": [{"namespaceSelector": {}}]}
     assert "networkPolicy.metricsFrom" in chart.notes({**monitored, "networkPolicy": narrowed})
-    assert "podMonitor.enabled finds no pods" in chart.notes({**monitored, "outOfCluster": {"url": "https://127.0.0.1:8443/validate"}})
-    for values in (monitored, {**monitored, "networkPolicy": {**narrowed, **prometheus}}, {**NAMED, "networkPolicy": narrowed}):
+    assert "podMonitor.enabled finds no pods" in chart.notes(
+        {**monitored, "outOfCluster": {"url": "https://127.0.0.1:8443/validate"}}
+    )
+    for values in (
+        monitored,
+        {**monitored, "networkPolicy": {**narrowed, **prometheus}},
+        {**NAMED, "networkPolicy": narrowed},
+    ):
         assert "etrics" not in chart.notes(values)
 
 
 def test_it_says_when_no_network_policy_protects_the_port(chart: Chart) -> None:
     said = "networkPolicy.from does not protect the webhook's port"
-    narrowed = {**NAMED, "podMonitor": {"enabled": True}, "networkPolicy": {"from": ["10.0.0.1/32"]}}
+    narrowed = {
+        **NAMED,
+        "podMonitor": {"enabled": True},
+        "networkPolicy": {"from": ["10.0.0.1/32"]},
+    }
     on_nodes = chart.notes({**narrowed, "webhook": {"hostNetwork": True}})
     assert said in on_nodes
     assert "metricsFrom" not in on_nodes

@@ -11,7 +11,16 @@ import jsonschema
 import pytest
 import yaml
 
-from tests.chart.reference import OF_HELM, PAGE, SCHEMA, VALUES, closed, comments, documented, resolved
+from tests.chart.reference import (
+    OF_HELM,
+    PAGE,
+    SCHEMA,
+    VALUES,
+    closed,
+    comments,
+    documented,
+    resolved,
+)
 
 TEXT = VALUES.read_text()
 DEFAULTS = yaml.load(TEXT, yaml.CSafeLoader)
@@ -43,7 +52,9 @@ def test_the_schema_knows_no_value_that_values_yaml_does_not_show() -> None:
     """But those that have no effect any more, which test_values.py is about."""
 
     def check(shown: dict[str, Any], node: dict[str, Any], way: str) -> None:
-        assert {name for name, each in node["properties"].items() if "deprecated" not in each} - {OF_HELM} == set(shown), way
+        assert {name for name, each in node["properties"].items() if "deprecated" not in each} - {
+            OF_HELM
+        } == set(shown), way
         for name, default in shown.items():
             inner = resolved(node["properties"][name], READ)
             if isinstance(default, dict) and default and closed(inner):
@@ -57,7 +68,9 @@ def test_every_object_is_closed() -> None:
 
 
 @pytest.mark.parametrize(
-    "values", [{}, *({name: value} for name, value in DEFAULTS.items())], ids=lambda values: next(iter(values), "none")
+    "values",
+    [{}, *({name: value} for name, value in DEFAULTS.items())],
+    ids=lambda values: next(iter(values), "none"),
 )
 def test_an_editor_finds_nothing_missing_in_a_file_of_few_values(values: dict[str, Any]) -> None:
     assert not list(jsonschema.Draft7Validator(READ).iter_errors(values))

@@ -26,11 +26,23 @@ def test_a_release_runs_nobodys_code_but_what_is_pinned() -> None:
     """A tag of somebody else's repository can be moved to other code, and this workflow may sign in
     our name.
     """
-    used = [each for file in RELEASE.parent.iterdir() for each in re.findall(r"uses: (?!\./)(.*)", file.read_text())]
+    used = [
+        each
+        for file in RELEASE.parent.iterdir()
+        for each in re.findall(r"uses: (?!\./)(.*)", file.read_text())
+    ]
     assert used
-    assert not [each for each in used if not re.fullmatch(r"[\w./-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)]
-    steps = [step for job in yaml.safe_load(RELEASE.read_text())["jobs"].values() for step in job.get("steps", ())]
-    assert not [step["run"] for step in steps if "${{" in step.get("run", "")], "text of others becomes a command"
+    assert not [
+        each for each in used if not re.fullmatch(r"[\w./-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)
+    ]
+    steps = [
+        step
+        for job in yaml.safe_load(RELEASE.read_text())["jobs"].values()
+        for step in job.get("steps", ())
+    ]
+    assert not [step["run"] for step in steps if "${{" in step.get("run", "")], (
+        "text of others becomes a command"
+    )
 
 
 def test_a_release_names_its_owner(tmp_path: Path) -> None:
@@ -44,7 +56,9 @@ def test_a_release_names_its_owner(tmp_path: Path) -> None:
 
 
 def test_what_is_read_elsewhere_links_to_files_that_exist() -> None:
-    text = "".join((ROOT / "charts/countersign" / name).read_text() for name in ("Chart.yaml", "README.md"))
+    text = "".join(
+        (ROOT / "charts/countersign" / name).read_text() for name in ("Chart.yaml", "README.md")
+    )
     linked = re.findall(r"/ORGANISATION/countersign/(?:blob/)?HEAD/([\w./-]+)(?:#([\w-]+))?", text)
     assert linked
     assert not [file for file, _ in linked if not (ROOT / file).is_file()]
@@ -54,12 +68,20 @@ def test_what_is_read_elsewhere_links_to_files_that_exist() -> None:
 def test_krew_gets_an_archive_for_each_platform(tmp_path: Path) -> None:
     for platform in ("darwin-arm64", "windows-amd64"):
         (tmp_path / f"kubectl-countersign-{platform}.tar.gz").write_text(platform)
-    release = {"GITHUB_SERVER_URL": "https://github.com", "GITHUB_REPOSITORY": "Acme-Inc/countersign", "GITHUB_REF_NAME": "v1.2.3"}
+    release = {
+        "GITHUB_SERVER_URL": "https://github.com",
+        "GITHUB_REPOSITORY": "Acme-Inc/countersign",
+        "GITHUB_REF_NAME": "v1.2.3",
+    }
     command = [ROOT / ".github/krew-manifest", tmp_path]
-    made = subprocess.run(command, env={**os.environ, **release}, capture_output=True, text=True, check=True).stdout
+    made = subprocess.run(
+        command, env={**os.environ, **release}, capture_output=True, text=True, check=True
+    ).stdout
     mac, windows = yaml.safe_load(made)["spec"]["platforms"]
     assert mac["selector"]["matchLabels"] == {"os": "darwin", "arch": "arm64"}
-    assert mac["uri"].endswith("/Acme-Inc/countersign/releases/download/v1.2.3/kubectl-countersign-darwin-arm64.tar.gz")
+    assert mac["uri"].endswith(
+        "/Acme-Inc/countersign/releases/download/v1.2.3/kubectl-countersign-darwin-arm64.tar.gz"
+    )
     assert mac["sha256"] == hashlib.sha256(b"darwin-arm64").hexdigest()
     assert (mac["bin"], windows["bin"]) == ("kubectl-countersign", "kubectl-countersign.exe")
 
@@ -74,7 +96,12 @@ def test_the_packed_chart_names_the_image_by_its_digest(chart: Chart, tmp_path: 
     packed = pack(chart, tmp_path, REPOSITORY, DIGEST)
     assert packed.returncode == 0, packed.stderr
     file = packed.stdout.strip()
-    rendered = subprocess.run([chart.helm, "template", "x", file, "--set", "clusterName=c"], capture_output=True, text=True, check=True)
+    rendered = subprocess.run(
+        [chart.helm, "template", "x", file, "--set", "clusterName=c"],
+        capture_output=True,
+        text=True,
+        check=True,
+    )
     images = {
         container["image"]
         for obj in yaml.safe_load_all(rendered.stdout)
@@ -83,12 +110,22 @@ def test_the_packed_chart_names_the_image_by_its_digest(chart: Chart, tmp_path: 
     }
     assert images == {f"{REPOSITORY}@{DIGEST}"}
     with tarfile.open(file) as archive:
-        here = {str(path.relative_to(ROOT / "charts")) for path in (ROOT / "charts/countersign").rglob("*") if path.is_file()}
-        assert {member.name for member in archive.getmembers() if member.isfile()} >= here - {"countersign/.helmignore"}
+        here = {
+            str(path.relative_to(ROOT / "charts"))
+            for path in (ROOT / "charts/countersign").rglob("*")
+            if path.is_file()
+        }
+        assert {member.name for member in archive.getmembers() if member.isfile()} >= here - {
+            "countersign/.helmignore"
+        }
 
 
-@pytest.mark.parametrize("arguments", [(REPOSITORY, "latest"), ("no repository", DIGEST), (REPOSITORY,)])
-def test_a_chart_around_nothing_is_not_packed(chart: Chart, tmp_path: Path, arguments: tuple[str, ...]) -> None:
+@pytest.mark.parametrize(
+    "arguments", [(REPOSITORY, "latest"), ("no repository", DIGEST), (REPOSITORY,)]
+)
+def test_a_chart_around_nothing_is_not_packed(
+    chart: Chart, tmp_path: Path, arguments: tuple[str, ...]
+) -> None:
     packed = pack(chart, tmp_path / "packed", *arguments)
     assert packed.returncode == 2
     assert packed.stderr

@@ -33,7 +33,11 @@ EVERYTHING: dict[str, Any] = {
     "staleAfter": "2s",
     "authorizer": {"enabled": True, "clusterIP": "10.96.7.7"},
     "apiServerClient": {"ca": PEM, "commonNames": ["kube-apiserver"]},
-    "networkPolicy": {"from": ["10.0.0.1/32", "fd00::1/128"], "metricsFrom": [{"podSelector": {}}], "apiServer": ["10.0.0.0/24"]},
+    "networkPolicy": {
+        "from": ["10.0.0.1/32", "fd00::1/128"],
+        "metricsFrom": [{"podSelector": {}}],
+        "apiServer": ["10.0.0.0/24"],
+    },
     "podMonitor": {"enabled": True},
     "page": {"host": "countersign.example.com"},
     "prometheusRule": {"enabled": True},
@@ -52,7 +56,8 @@ EVERYTHING: dict[str, Any] = {
         "selector": {"matchExpressions": [{"key": "tier", "operator": "In", "values": ["prod"]}]},
         "exclude": ["kube-system", "countersign"],
         "resources": [
-            {"group": group, "resource": kind} for group, kind in (("argoproj.io", "applications"), ("", "secrets"), ("", "pods"))
+            {"group": group, "resource": kind}
+            for group, kind in (("argoproj.io", "applications"), ("", "secrets"), ("", "pods"))
         ],
         "approvals": {"required": 2, "teams": ["sre"], "hardwareKeysOnly": True},
     },
@@ -75,11 +80,19 @@ CASES: Mapping[str, dict[str, Any]] = {
         for block in each.blocks("yaml")
         if "kind" not in (values := yaml.safe_load(block.text))
     },
-    **{f"examples/{file.name}": yaml.safe_load(file.read_text()) for file in sorted((CHART / "examples").iterdir())},
+    **{
+        f"examples/{file.name}": yaml.safe_load(file.read_text())
+        for file in sorted((CHART / "examples").iterdir())
+    },
 }
-DEFINITIONS = [yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted((CHART / "crds").glob("*.yaml"))]
+DEFINITIONS = [
+    yaml.load(file.read_text(), yaml.CSafeLoader)
+    for file in sorted((CHART / "crds").glob("*.yaml"))
+]
 OURS = {
-    f"{made['spec']['group']}/{version['name']}/{made['spec']['names']['kind']}": custom(version["schema"]["openAPIV3Schema"])
+    f"{made['spec']['group']}/{version['name']}/{made['spec']['names']['kind']}": custom(
+        version["schema"]["openAPIV3Schema"]
+    )
     for made in DEFINITIONS
     for version in made["spec"]["versions"]
 }
@@ -114,31 +127,60 @@ def test_the_guards_that_the_operator_writes(version: str, profile: Profile) -> 
     of that kind is written.
     """
     mutating = not faults(
-        version, {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicy", "metadata": {"name": "x"}}
+        version,
+        {
+            "apiVersion": "admissionregistration.k8s.io/v1",
+            "kind": "MutatingAdmissionPolicy",
+            "metadata": {"name": "x"},
+        },
     )
     assert mutating is (version == "1.36")
     site = Site("uid", "countersign", "", b"PEM", mutating=mutating, profile=profile, jail=True)
-    made = [dict(guard.body) for guard in guards(site, [identity("kiro")], [environment(protect_from=ProtectFrom.EVERYONE)])]
-    assert {body["kind"] for body in made} >= {"ValidatingWebhookConfiguration", "ValidatingAdmissionPolicy", "FlowSchema"}
+    made = [
+        dict(guard.body)
+        for guard in guards(
+            site, [identity("kiro")], [environment(protect_from=ProtectFrom.EVERYONE)]
+        )
+    ]
+    assert {body["kind"] for body in made} >= {
+        "ValidatingWebhookConfiguration",
+        "ValidatingAdmissionPolicy",
+        "FlowSchema",
+    }
     assert ("MutatingAdmissionPolicy" in {body["kind"] for body in made}) is mutating
     assert all_faults(version, made) == []
     if not mutating:
         newer = [
-            dict(guard.body) for guard in guards(Site("uid", "countersign", "", b"", mutating=True), [identity("kiro")], [environment()])
+            dict(guard.body)
+            for guard in guards(
+                Site("uid", "countersign", "", b"", mutating=True),
+                [identity("kiro")],
+                [environment()],
+            )
         ]
         assert all_faults(version, newer), "it would be refused there"
 
 
 def test_a_field_that_would_be_dropped_is_found() -> None:
     pods = {"containers": [{"name": "x", "imagePolicy": "Always"}]}
-    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"selector": {}, "template": {"spec": pods}}}
-    setting = {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "ProtectedEnvironment", "spec": {"mod": "Audit"}}
+    deployment = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "spec": {"selector": {}, "template": {"spec": pods}},
+    }
+    setting = {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "ProtectedEnvironment",
+        "spec": {"mod": "Audit"},
+    }
     for document, fault in (
         (deployment, "'imagePolicy' was unexpected"),
         (setting, "'mod' was unexpected"),
         ({**deployment, "apiVersion": "apps/v1beta1"}, "serves no apps/v1beta1/Deployment"),
     ):
-        assert fault in "; ".join(faults(VERSIONS[0], {**document, "metadata": {"name": "x"}}, OURS))
+        assert fault in "; ".join(
+            faults(VERSIONS[0], {**document, "metadata": {"name": "x"}}, OURS)
+        )
 
 
 def test_the_newest_schemas_are_of_the_kubernetes_that_our_clusters_run() -> None:
@@ -147,5 +189,8 @@ def test_the_newest_schemas_are_of_the_kubernetes_that_our_clusters_run() -> Non
 
 
 def test_the_rendering_is_the_same_for_all_of_them(chart: Chart) -> None:
-    oldest, newest = (chart.objects({**NAMED, **EVERYTHING}, kubernetes=version) for version in (VERSIONS[0], VERSIONS[-1]))
+    oldest, newest = (
+        chart.objects({**NAMED, **EVERYTHING}, kubernetes=version)
+        for version in (VERSIONS[0], VERSIONS[-1])
+    )
     assert oldest == newest

@@ -8,7 +8,13 @@ from countersign.cli.selftest import AGENT_ACCOUNT, NAME
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
 from tests.chart.test_rbac import grants
 
-PARTS = {("ServiceAccount", NAME), ("ClusterRole", NAME), ("ClusterRoleBinding", NAME), ("Role", NAME), ("RoleBinding", NAME)}
+PARTS = {
+    ("ServiceAccount", NAME),
+    ("ClusterRole", NAME),
+    ("ClusterRoleBinding", NAME),
+    ("Role", NAME),
+    ("RoleBinding", NAME),
+}
 
 
 def named(objects: list[dict[str, Any]]) -> dict[tuple[str, str], dict[str, Any]]:
@@ -20,7 +26,9 @@ def hooks(chart: Chart) -> dict[tuple[str, str], dict[str, Any]]:
     return named(chart.hooks())
 
 
-def test_out_of_the_cluster_there_is_all_but_the_pod(chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]) -> None:
+def test_out_of_the_cluster_there_is_all_but_the_pod(
+    chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]
+) -> None:
     """All bear one name: `helm test --logs` asks for the pod of each hook's name, whatever kind
     that is, and fails where there is none.
     """
@@ -28,19 +36,29 @@ def test_out_of_the_cluster_there_is_all_but_the_pod(chart: Chart, hooks: dict[t
     assert set(named(chart.hooks(OUT_OF_CLUSTER))) == PARTS
 
 
-def test_all_of_it_goes_also_where_the_test_failed(hooks: dict[tuple[str, str], dict[str, Any]]) -> None:
+def test_all_of_it_goes_also_where_the_test_failed(
+    hooks: dict[tuple[str, str], dict[str, Any]],
+) -> None:
     for (kind, _), obj in hooks.items():
         annotations = obj["metadata"]["annotations"]
         policy = set(annotations["helm.sh/hook-delete-policy"].split(","))
         assert policy == {"before-hook-creation", "hook-succeeded", "hook-failed"}
-        assert kind != "Pod" or annotations["helm.sh/hook-output-log-policy"] == "hook-succeeded,hook-failed", "its log is printed before"
+        assert (
+            kind != "Pod"
+            or annotations["helm.sh/hook-output-log-policy"] == "hook-succeeded,hook-failed"
+        ), "its log is printed before"
         assert int(annotations["helm.sh/hook-weight"]) < 0 or kind == "Pod", "there before the pod"
 
 
-def test_what_it_may_do_is_narrowed_to_its_own_names(hooks: dict[tuple[str, str], dict[str, Any]]) -> None:
+def test_what_it_may_do_is_narrowed_to_its_own_names(
+    hooks: dict[tuple[str, str], dict[str, Any]],
+) -> None:
     of_kind = {kind: set(grants(hooks[kind, NAME])) for kind in ("ClusterRole", "Role")}
     unnamed = {grant[:3] for grant in of_kind["ClusterRole"] if not grant[3]}
-    assert unnamed == {("", "namespaces", "create"), ("kube-countersign.dev", "agentidentities", "create")}, "create is never narrowed"
+    assert unnamed == {
+        ("", "namespaces", "create"),
+        ("kube-countersign.dev", "agentidentities", "create"),
+    }, "create is never narrowed"
     assert {grant[2] for grant in of_kind["ClusterRole"]} == {"create", "get", "delete"}
     assert {grant[3] for grant in of_kind["ClusterRole"] if grant[2] == "delete"} == {NAME}
     assert of_kind["Role"] == {
@@ -51,21 +69,34 @@ def test_what_it_may_do_is_narrowed_to_its_own_names(hooks: dict[tuple[str, str]
     }
 
 
-def test_the_pod_is_like_the_others(chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]) -> None:
+def test_the_pod_is_like_the_others(
+    chart: Chart, hooks: dict[tuple[str, str], dict[str, Any]]
+) -> None:
     pod = hooks["Pod", NAME]
     spec = pod["spec"]
     deployed = chart.find("Deployment", "countersign-operator")["spec"]["template"]["spec"]
     (own,), (theirs,) = spec["containers"], deployed["containers"]
-    assert (spec["securityContext"], own["securityContext"]) == (deployed["securityContext"], theirs["securityContext"])
-    assert (own["image"], own["imagePullPolicy"], own["args"]) == (theirs["image"], theirs["imagePullPolicy"], ["selftest"])
+    assert (spec["securityContext"], own["securityContext"]) == (
+        deployed["securityContext"],
+        theirs["securityContext"],
+    )
+    assert (own["image"], own["imagePullPolicy"], own["args"]) == (
+        theirs["image"],
+        theirs["imagePullPolicy"],
+        ["selftest"],
+    )
     assert spec["restartPolicy"] == "Never"
     assert spec["activeDeadlineSeconds"] > 60
     for service in ("countersign-webhook", "countersign-operator"):
         selector = chart.find("Deployment", service)["spec"]["selector"]["matchLabels"]
-        assert not selector.items() <= pod["metadata"]["labels"].items(), "no Service and no budget takes it for one of theirs"
+        assert not selector.items() <= pod["metadata"]["labels"].items(), (
+            "no Service and no budget takes it for one of theirs"
+        )
 
 
-def test_every_part_is_in_the_release_namespace(hooks: dict[tuple[str, str], dict[str, Any]]) -> None:
+def test_every_part_is_in_the_release_namespace(
+    hooks: dict[tuple[str, str], dict[str, Any]],
+) -> None:
     assert {obj["metadata"].get("namespace", NAMESPACE) for obj in hooks.values()} == {NAMESPACE}
 
 
@@ -85,9 +116,16 @@ def test_placement_and_pull_secrets_reach_it(chart: Chart) -> None:
     pod = named(chart.hooks(values))["Pod", NAME]
     spec = pod["spec"]
     assert pod["metadata"]["labels"]["team"] == "guards"
-    written = chart.render(values, "--show-only", "templates/tests/selftest.yaml").partition("kind: Pod")[2]
+    written = chart.render(values, "--show-only", "templates/tests/selftest.yaml").partition(
+        "kind: Pod"
+    )[2]
     assert written.count(" team:") == 1, "Kubernetes refuses a key that is there twice"
-    assert spec["affinity"] == {"nodeAffinity": {"c": "d"}}, "it also runs beside the operator's pods"
+    assert spec["affinity"] == {"nodeAffinity": {"c": "d"}}, (
+        "it also runs beside the operator's pods"
+    )
     assert spec["containers"][0]["resources"]["limits"]["cpu"] == "1", "a quota may demand it"
-    assert (spec["imagePullSecrets"], spec["tolerations"]) == ([{"name": "s"}], [{"operator": "Exists"}])
+    assert (spec["imagePullSecrets"], spec["tolerations"]) == (
+        [{"name": "s"}],
+        [{"operator": "Exists"}],
+    )
     assert spec["nodeSelector"] == {"a": "b", "kubernetes.io/os": "linux"}

@@ -13,7 +13,9 @@ from countersign.resources.schema import parse_environment
 from countersign.resources.types import Mode, ProtectedEnvironment, ProtectFrom, SubjectKind
 from tests.chart.rendering import CHART, NAMED, Chart
 
-PRESETS: dict[str, list[dict[str, str]]] = yaml.safe_load((CHART / "files" / "presets.yaml").read_text())
+PRESETS: dict[str, list[dict[str, str]]] = yaml.safe_load(
+    (CHART / "files" / "presets.yaml").read_text()
+)
 ARGO = "system:serviceaccount:argocd:argocd-application-controller"
 OWN = {"kind": "User", "name": "deployer@example.com"}
 
@@ -28,10 +30,17 @@ def excepts(environment: ProtectedEnvironment, username: str) -> bool:
 
 @pytest.mark.parametrize("level", ["People", "Everyone"])
 def test_a_trial_covers_what_default_covers_and_only_audits(chart: Chart, level: str) -> None:
-    wide = {"exclude": ["sandbox"], "selector": {"matchLabels": {"tier": "prod"}}, "except": [OWN], "presets": ["argo-cd"]}
+    wide = {
+        "exclude": ["sandbox"],
+        "selector": {"matchLabels": {"tier": "prod"}},
+        "except": [OWN],
+        "presets": ["argo-cd"],
+    }
     default = environment(chart, "default", default=wide, trial={"protectFrom": level})
     trial = environment(chart, "trial", default=wide, trial={"protectFrom": level})
-    assert (default.mode, default.protect_from) == (Mode.ENFORCE, ProtectFrom.AGENTS), "agents are held meanwhile"
+    assert (default.mode, default.protect_from) == (Mode.ENFORCE, ProtectFrom.AGENTS), (
+        "agents are held meanwhile"
+    )
     assert (trial.mode, trial.protect_from) == (Mode.AUDIT, ProtectFrom(level))
     assert (trial.selector, trial.resources) == (default.selector, default.resources)
     assert {*trial.exclude} == {*default.exclude, "kube-system", "kube-public", "kube-node-lease"}
@@ -42,10 +51,20 @@ def test_a_trial_covers_what_default_covers_and_only_audits(chart: Chart, level:
 def test_a_preset_excepts_nobody_while_only_agents_are_held(chart: Chart) -> None:
     """Whoever stands in default.spec.except may register people."""
     assert environment(chart, "default", default={"presets": ["argo-cd"]}).exceptions == ()
-    assert excepts(environment(chart, "default", default={"presets": ["argo-cd"], "protectFrom": "Everyone"}), ARGO)
+    assert excepts(
+        environment(chart, "default", default={"presets": ["argo-cd"], "protectFrom": "Everyone"}),
+        ARGO,
+    )
 
 
 def test_presets_name_single_accounts(chart: Chart) -> None:
-    found = environment(chart, "default", default={"presets": [*PRESETS], "protectFrom": "Everyone"}).exceptions
-    assert [(each.namespace, each.name) for each in found] == [(row["namespace"], row["name"]) for rows in PRESETS.values() for row in rows]
-    assert all(each.kind is SubjectKind.SERVICE_ACCOUNT and each.namespace and "*" not in each.name for each in found)
+    found = environment(
+        chart, "default", default={"presets": [*PRESETS], "protectFrom": "Everyone"}
+    ).exceptions
+    assert [(each.namespace, each.name) for each in found] == [
+        (row["namespace"], row["name"]) for rows in PRESETS.values() for row in rows
+    ]
+    assert all(
+        each.kind is SubjectKind.SERVICE_ACCOUNT and each.namespace and "*" not in each.name
+        for each in found
+    )

@@ -45,7 +45,11 @@ WRONG: list[tuple[str, object, str]] = [
     ("webhook/autoscaling/maxReplicas", 50, "maximum: got 50, want 10"),
     ("webhook/autoscaling/targetCPUUtilizationPercentage", 0, "minimum: got 0, want 10"),
     ("operator/replicas", "2", "got string, want integer"),
-    ("operator/extraEnv", [{"name": "COUNTERSIGN_PROFILE"}], "value must be 'the name of an environment variable; not COUNTERSIGN_"),
+    (
+        "operator/extraEnv",
+        [{"name": "COUNTERSIGN_PROFILE"}],
+        "value must be 'the name of an environment variable; not COUNTERSIGN_",
+    ),
     ("podMonitor/interval", "0s", "value must be 'whole seconds or minutes"),
     ("apiServerClient/ca", "/etc/ca.crt", "value must be 'certificates in PEM"),
     ("apiServerClient/commonNames", ["a,b"], "value must be 'one common name, without commas'"),
@@ -72,11 +76,23 @@ INSIDE: dict[str, Any] = {
     "networkPolicy": {"enabled": False, "from": ["10.0.0.1/32"]},
     "apiServerClient": {"commonNames": ["x"]},
     "staticManifest": {"enabled": True, "folder": "/etc/kubernetes/countersign"},
-    "webhook": {"hostNetwork": True, "port": 10250, "autoscaling": {"enabled": True, "minReplicas": 6, "maxReplicas": 3}},
+    "webhook": {
+        "hostNetwork": True,
+        "port": 10250,
+        "autoscaling": {"enabled": True, "minReplicas": 6, "maxReplicas": 3},
+    },
     "default": {
         "protectFrom": "Everyone",
-        "except": [{"kind": "ServiceAccount", "name": "ci"}, {"kind": "User", "name": "root", "namespace": "a"}],
-        "selector": {"matchExpressions": [{"key": "a", "operator": "In"}, {"key": "b", "operator": "Exists", "values": ["c"]}]},
+        "except": [
+            {"kind": "ServiceAccount", "name": "ci"},
+            {"kind": "User", "name": "root", "namespace": "a"},
+        ],
+        "selector": {
+            "matchExpressions": [
+                {"key": "a", "operator": "In"},
+                {"key": "b", "operator": "Exists", "values": ["c"]},
+            ]
+        },
         "resources": [{"group": "", "resource": "pods"}, {"group": "", "resource": "secrets"}],
     },
 }
@@ -111,20 +127,28 @@ def runs(rows: list[tuple[str, object, str]]) -> Iterator[list[tuple[str, object
 def test_a_wrong_value_is_refused_with_a_sentence(chart: Chart) -> None:
     for rows in runs(WRONG):
         said = chart.refusal(nested({place: value for place, value, _ in rows}))
-        assert [row for row in rows if not re.search(f"at '/{row[0]}[^']*': {row[2]}", said)] == [], said
+        assert [
+            row for row in rows if not re.search(f"at '/{row[0]}[^']*': {row[2]}", said)
+        ] == [], said
 
 
 def test_of_an_unknown_value_the_known_ones_are_named(chart: Chart) -> None:
     said = chart.refusal(nested(dict.fromkeys(UNKNOWN, 1)))
-    assert [name for name in UNKNOWN if f"invalid propertyName '{name.rpartition('/')[2]}'" not in said] == []
+    assert [
+        name for name in UNKNOWN if f"invalid propertyName '{name.rpartition('/')[2]}'" not in said
+    ] == []
     assert said.count("invalid propertyName 'failurePolicy'") == 2
     assert "value must be one of 'hardwareKeysOnly', 'required', 'teams', 'useWithin'" in said
 
 
 def test_labels_that_others_go_by_are_refused(chart: Chart) -> None:
     labels = dict.fromkeys(LABELS_OF_OTHERS, "true")
-    said = chart.refusal({"commonLabels": labels, "webhook": {"podLabels": labels}, "podMonitor": {"labels": labels}})
-    assert {label: said.count(f"invalid propertyName '{label}'") for label in labels} == dict.fromkeys(labels, 3)
+    said = chart.refusal(
+        {"commonLabels": labels, "webhook": {"podLabels": labels}, "podMonitor": {"labels": labels}}
+    )
+    assert {
+        label: said.count(f"invalid propertyName '{label}'") for label in labels
+    } == dict.fromkeys(labels, 3)
 
 
 @pytest.mark.parametrize(
@@ -144,7 +168,9 @@ def test_labels_that_others_go_by_are_refused(chart: Chart) -> None:
     ],
     ids=["inside", "outside"],
 )  # fmt: skip
-def test_what_cannot_go_together(chart: Chart, values: dict[str, Any], sentences: list[str]) -> None:
+def test_what_cannot_go_together(
+    chart: Chart, values: dict[str, Any], sentences: list[str]
+) -> None:
     said = chart.refusal(values)
     assert [sentence for sentence in sentences if sentence not in said] == []
     assert said.count("\n- ") == len(sentences), "and nothing else"
@@ -158,17 +184,34 @@ def test_a_key_with_nothing_under_it_is_empty_or_refused_by_name(chart: Chart) -
     held = {**NAMED, "trial": {"protectFrom": "Everyone"}, "default": {"protectFrom": "People"}}
     empty = dict.fromkeys(("selector", "exclude", "except", "resources", "presets"))
     placed = dict.fromkeys(("nodeSelector", "tolerations", "affinity"))
-    nothing = {**held, "default": {"protectFrom": "People", **empty}, "webhook": placed, "operator": placed}
+    nothing = {
+        **held,
+        "default": {"protectFrom": "People", **empty},
+        "webhook": placed,
+        "operator": placed,
+    }
     assert chart.objects(nothing) == chart.objects(held)
-    groups = ["apiServerClient", "authorizer", "networkPolicy", "podMonitor", "prometheusRule", "trial"]
+    groups = [
+        "apiServerClient",
+        "authorizer",
+        "networkPolicy",
+        "podMonitor",
+        "prometheusRule",
+        "trial",
+    ]
     said = chart.refusal({**dict.fromkeys(groups), "webhook": {"port": None, "autoscaling": None}})
-    assert [name for name in (*groups, "port", "autoscaling") if f"'{name}'" not in said] == [], said
+    assert [name for name in (*groups, "port", "autoscaling") if f"'{name}'" not in said] == [], (
+        said
+    )
 
 
 @pytest.mark.parametrize(
     ("image", "said"),
     [
-        ({"repository": ""}, "image.repository names no image, and this chart has none of its own."),
+        (
+            {"repository": ""},
+            "image.repository names no image, and this chart has none of its own.",
+        ),
         (
             {"repository": f"a/b@sha256:{'0' * 64}", "tag": "2"},
             "names its tag or digest itself. To run another image, name its repository too",
@@ -191,5 +234,7 @@ def test_helm_lints_it(chart: Chart) -> None:
 def test_which_kubernetes_is_taken(chart: Chart) -> None:
     for version in ("1.33.0-gke.100", "1.37.2"):
         assert chart.objects(kubernetes=version)
-    with pytest.raises(Refused, match=r"Kubernetes v1.32.9 is too old: Countersign needs 1.33 or newer"):
+    with pytest.raises(
+        Refused, match=r"Kubernetes v1.32.9 is too old: Countersign needs 1.33 or newer"
+    ):
         chart.objects(kubernetes="1.32.9")

@@ -31,7 +31,11 @@ BOB = {
     "apiVersion": API_VERSION,
     "kind": "Reviewer",
     "metadata": {"name": "bob", "labels": {"team": "sre"}},
-    "spec": {"usernames": ["bob@example.com"], "teams": ["sre"], "keys": [{"name": "laptop", "publicKey": " ".join(OLD.split()[:2])}]},
+    "spec": {
+        "usernames": ["bob@example.com"],
+        "teams": ["sre"],
+        "keys": [{"name": "laptop", "publicKey": " ".join(OLD.split()[:2])}],
+    },
 }
 
 
@@ -54,10 +58,26 @@ def _no_kubectl(monkeypatch):
 
 
 def test_the_yaml_in_the_docs_is_what_the_command_writes(capsys, tmp_path):
-    (shown,) = [block.text for block in page("docs/gitops.md").blocks("yaml") if "kind: Reviewer" in block.text]
+    (shown,) = [
+        block.text
+        for block in page("docs/gitops.md").blocks("yaml")
+        if "kind: Reviewer" in block.text
+    ]
     key = yaml.safe_load(shown.partition("---")[0])["spec"]["keys"][0]["publicKey"]
     (tmp_path / "bob.keys").write_text(key)
-    main(["add", "reviewer", "bob@example.com", "--keys", str(tmp_path / "bob.keys"), "--team", "payments-sre", "-o", "yaml"])
+    main(
+        [
+            "add",
+            "reviewer",
+            "bob@example.com",
+            "--keys",
+            str(tmp_path / "bob.keys"),
+            "--team",
+            "payments-sre",
+            "-o",
+            "yaml",
+        ]
+    )
     assert capsys.readouterr().out == shown
 
 
@@ -76,15 +96,22 @@ def test_one_more_key_needs_no_username(keys):
 
 def test_a_login_in_other_letters_is_one_more_username(keys):
     """Who signs is compared letter by letter."""
-    person, _ = reviewer_documents("Bob@example.com", keys, [], [], BOB, Terminal(io.StringIO()), NEVER)
+    person, _ = reviewer_documents(
+        "Bob@example.com", keys, [], [], BOB, Terminal(io.StringIO()), NEVER
+    )
     assert (person["metadata"]["name"], person["spec"]["usernames"]) == ("bob", ["Bob@example.com"])
 
 
 def test_a_new_key_takes_the_place_of_the_old_one(tmp_path):
     (tmp_path / "new.pub").write_text(" ".join([*KEY.split()[:2], "laptop"]))
     told = io.StringIO()
-    document = with_other_keys("bob@example.com", str(tmp_path / "new.pub"), BOB, Terminal(told), NEVER)
-    assert document["spec"] == {**BOB["spec"], "keys": [{"name": "laptop", "publicKey": " ".join(KEY.split()[:2])}]}
+    document = with_other_keys(
+        "bob@example.com", str(tmp_path / "new.pub"), BOB, Terminal(told), NEVER
+    )
+    assert document["spec"] == {
+        **BOB["spec"],
+        "keys": [{"name": "laptop", "publicKey": " ".join(KEY.split()[:2])}],
+    }
     new, old, *meaning = told.getvalue().splitlines()
     assert new == f"{parse_public_key(KEY).fingerprint} laptop"
     assert old == f"Removes: {parse_public_key(OLD).fingerprint} laptop"
@@ -96,17 +123,24 @@ def test_a_key_that_stays_keeps_its_name_and_end(tmp_path):
     (tmp_path / "page.keys").write_text(f"{KEY}\n{OLD}\n")
     live = {**BOB, "spec": {**BOB["spec"], "keys": [ends]}}
     told = io.StringIO()
-    kept, new = with_other_keys("bob", str(tmp_path / "page.keys"), live, Terminal(told), NEVER)["spec"]["keys"]
+    kept, new = with_other_keys("bob", str(tmp_path / "page.keys"), live, Terminal(told), NEVER)[
+        "spec"
+    ]["keys"]
     assert kept == ends
     assert new["publicKey"] == " ".join(KEY.split()[:2])
     assert "Removes" not in told.getvalue()
 
 
 def test_nobody_is_registered_by_a_rotated_key(keys):
-    with pytest.raises(CountersignError, match=r"There is no Reviewer bob\. To register this person, leave out --replace"):
+    with pytest.raises(
+        CountersignError,
+        match=r"There is no Reviewer bob\. To register this person, leave out --replace",
+    ):
         with_other_keys("bob", keys, {}, Terminal(io.StringIO()), NEVER)
     other = {**BOB, "spec": {**BOB["spec"], "usernames": ["bob@example.org"]}}
-    with pytest.raises(CountersignError, match="There is a Reviewer bob already, with other usernames"):
+    with pytest.raises(
+        CountersignError, match="There is a Reviewer bob already, with other usernames"
+    ):
         with_other_keys("bob@example.com", keys, other, Terminal(io.StringIO()), NEVER)
 
 
@@ -119,7 +153,9 @@ def test_the_yaml_of_a_rotated_key_is_the_whole_reviewer(monkeypatch, capsys, ke
 
 
 def test_a_person_of_the_same_short_name_gets_no_key_of_another(keys):
-    with pytest.raises(CountersignError, match="There is a Reviewer bob already, with other usernames"):
+    with pytest.raises(
+        CountersignError, match="There is a Reviewer bob already, with other usernames"
+    ):
         reviewer_documents("bob@example.org", keys, [], [], BOB, Terminal(io.StringIO()), NEVER)
 
 
@@ -128,7 +164,10 @@ def test_a_person_whose_name_kubernetes_does_not_take(capsys, keys):
     assert parse_reviewer(reviewer).usernames == ("李娜@example.com",)
     assert binding["metadata"]["name"] == f"reviewer-{reviewer['metadata']['name']}"
     main(["add", "reviewer", "李娜@example.com", "--keys", keys, "-o", "yaml"])
-    assert "To choose its name: add reviewer NAME --username 李娜@example.com" in capsys.readouterr().err
+    assert (
+        "To choose its name: add reviewer NAME --username 李娜@example.com"
+        in capsys.readouterr().err
+    )
 
 
 def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
@@ -138,9 +177,18 @@ def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
         for name, names in (("a-b", ["a_b@x"]), ("bob", ["B@x"]))
     ]
     cluster = FakeKubectl(*people)
-    for typed, name in (("a_b@x", "a-b"), ("A_B@x", "a-b"), ("b@x", "bob"), ("bob", "bob"), ("bob@y", "bob"), ("carol@x", None)):
+    for typed, name in (
+        ("a_b@x", "a-b"),
+        ("A_B@x", "a-b"),
+        ("b@x", "bob"),
+        ("bob", "bob"),
+        ("bob@y", "bob"),
+        ("carol@x", None),
+    ):
         assert registered(cluster, typed).get("metadata", {}).get("name") == name
-    one_more = reviewer_documents("a_b@x", keys, [], [], registered(cluster, "a_b@x"), Terminal(io.StringIO()), NEVER)
+    one_more = reviewer_documents(
+        "a_b@x", keys, [], [], registered(cluster, "a_b@x"), Terminal(io.StringIO()), NEVER
+    )
     assert [each["metadata"]["name"] for each in one_more] == ["a-b"]
 
 
@@ -150,11 +198,17 @@ def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
         (["add"], "the following arguments are required: what"),
         (["add", "robot"], "invalid choice: 'robot'"),
         (["add", "reviewer", "bob"], "--keys --renew is required"),
-        (["add", "reviewer", "bob", "--keys", "x", "--replace", "--team", "sre"], "--replace changes only keys"),
+        (
+            ["add", "reviewer", "bob", "--keys", "x", "--replace", "--team", "sre"],
+            "--replace changes only keys",
+        ),
         (["add", "agent", "bot", "--account", "bot"], "write NAMESPACE/NAME, such as ci/bot"),
         (["add", "agent", "bot", "--account", "ci/bot", "-n", "x"], "keeps its rights"),
         (["add", "agent", "bot", "--group", "via-agent", "-n", "x"], "keeps its rights"),
-        (["add", "agent", "bot", "--each", "people", "--account", "ci/bot"], "not allowed with argument"),
+        (
+            ["add", "agent", "bot", "--each", "people", "--account", "ci/bot"],
+            "not allowed with argument",
+        ),
         (["add", "agent", "bot", "--each", "people", "--sponsor", "x"], "leave out --sponsor"),
     ],
 )
@@ -168,7 +222,21 @@ def test_what_is_missing_is_said(capsys, arguments, says):
 def test_the_yaml_is_utf_8_on_every_code_page(monkeypatch, keys):
     written = io.BytesIO()
     monkeypatch.setattr("sys.stdout", io.TextIOWrapper(written, "cp1252"))
-    assert main(["add", "reviewer", "lukasz", "--username", "Łukasz@example.com", "--keys", keys, "--dry-run=client"]) == 0
+    assert (
+        main(
+            [
+                "add",
+                "reviewer",
+                "lukasz",
+                "--username",
+                "Łukasz@example.com",
+                "--keys",
+                keys,
+                "--dry-run=client",
+            ]
+        )
+        == 0
+    )
     assert "Łukasz@example.com" in written.getvalue().decode()
 
 
@@ -182,8 +250,13 @@ def test_a_passkey_is_renewed_and_nothing_else_changes():
     later = phone | {"notAfter": "2027-03-22T00:00:00Z"}
     document = renewed("bob", live, Expiry("", later["notAfter"]))
     assert document["spec"] == {"keys": [later]}
-    assert united_keys(live["spec"]["keys"], document["spec"]["keys"]) == [later, *BOB["spec"]["keys"]]
+    assert united_keys(live["spec"]["keys"], document["spec"]["keys"]) == [
+        later,
+        *BOB["spec"]["keys"],
+    ]
     confirming = {**BOB, "spec": {**BOB["spec"], "confirmingKeys": [phone]}}
-    assert renewed("bob", confirming, Expiry("", later["notAfter"]))["spec"] == {"confirmingKeys": [later]}
+    assert renewed("bob", confirming, Expiry("", later["notAfter"]))["spec"] == {
+        "confirmingKeys": [later]
+    }
     with pytest.raises(CountersignError, match="bob has no passkey"):
         renewed("bob", BOB, NEVER)

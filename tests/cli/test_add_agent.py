@@ -28,15 +28,43 @@ def test_an_agent_whose_name_kubernetes_does_not_take(capsys):
 
 def test_a_sponsor_may_start_this_agent_and_nothing_else(capsys):
     documents = printed(capsys, "add", "agent", "kiro", "--sponsor", "frank@example.com")
-    roles = {(each["kind"], each["metadata"].get("namespace")): each["rules"] for each in documents if "rules" in each}
+    roles = {
+        (each["kind"], each["metadata"].get("namespace")): each["rules"]
+        for each in documents
+        if "rules" in each
+    }
     assert roles == {
         ("ClusterRole", None): [
-            {"apiGroups": ["kube-countersign.dev"], "resources": ["agentidentities"], "resourceNames": ["kiro"], "verbs": ["get"]}
+            {
+                "apiGroups": ["kube-countersign.dev"],
+                "resources": ["agentidentities"],
+                "resourceNames": ["kiro"],
+                "verbs": ["get"],
+            }
         ],
-        ("Role", "agents"): [{"apiGroups": [""], "resources": ["serviceaccounts/token"], "resourceNames": ["kiro"], "verbs": ["create"]}],
+        ("Role", "agents"): [
+            {
+                "apiGroups": [""],
+                "resources": ["serviceaccounts/token"],
+                "resourceNames": ["kiro"],
+                "verbs": ["create"],
+            }
+        ],
     }
-    bound = [each for each in documents if each.get("subjects", [{}])[0].get("name") == "frank@example.com"]
-    assert [(each["kind"], each["metadata"].get("namespace"), each["roleRef"]["kind"], each["roleRef"]["name"]) for each in bound] == [
+    bound = [
+        each
+        for each in documents
+        if each.get("subjects", [{}])[0].get("name") == "frank@example.com"
+    ]
+    assert [
+        (
+            each["kind"],
+            each["metadata"].get("namespace"),
+            each["roleRef"]["kind"],
+            each["roleRef"]["name"],
+        )
+        for each in bound
+    ] == [
         ("ClusterRoleBinding", None, "ClusterRole", "run-kiro"),
         ("RoleBinding", "agents", "Role", "run-kiro"),
     ]
@@ -44,7 +72,10 @@ def test_a_sponsor_may_start_this_agent_and_nothing_else(capsys):
 
 def test_a_reviewer_starts_it_by_each_username():
     """RBAC knows no Reviewers."""
-    assert logins_of(FakeKubectl(BOB), ["bob", "frank@example.com"]) == ["bob@example.com", "frank@example.com"]
+    assert logins_of(FakeKubectl(BOB), ["bob", "frank@example.com"]) == [
+        "bob@example.com",
+        "frank@example.com",
+    ]
 
 
 def test_an_agent_keeps_to_its_namespaces_when_it_gets_one_more_sponsor(monkeypatch):
@@ -70,17 +101,30 @@ def test_whoever_is_its_sponsor_by_another_name_is_no_further_one(monkeypatch):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_an_agent_for_each_person_in_a_file(capsys, tmp_path, encoding):
     people = tmp_path / "people.txt"
-    people.write_bytes("# the shop's\r\nFrank@example.com\r\n\r\noidc:łukasz@example.com\r\nFrank@example.com\r\n".encode(encoding))
+    people.write_bytes(
+        "# the shop's\r\nFrank@example.com\r\n\r\noidc:łukasz@example.com\r\nFrank@example.com\r\n".encode(
+            encoding
+        )
+    )
     documents = printed(capsys, "add", "agent", "claude", "--each", str(people), "-n", "shop")
-    frank, lukasz = (parse_agent_identity(each) for each in documents if each["kind"] == "AgentIdentity")
-    assert (frank.meta.name, frank.sponsors, lukasz.sponsors) == ("claude-frank", ("Frank@example.com",), ("oidc:łukasz@example.com",))
+    frank, lukasz = (
+        parse_agent_identity(each) for each in documents if each["kind"] == "AgentIdentity"
+    )
+    assert (frank.meta.name, frank.sponsors, lukasz.sponsors) == (
+        "claude-frank",
+        ("Frank@example.com",),
+        ("oidc:łukasz@example.com",),
+    )
     assert [each["kind"] for each in documents].count("Namespace") == 1
     starters = {
         each["metadata"]["name"]: each["subjects"][0]["name"]
         for each in documents
         if each["metadata"]["name"].startswith("run-") and "subjects" in each
     }
-    assert starters == {"run-claude-frank": "Frank@example.com", f"run-{lukasz.meta.name}": "oidc:łukasz@example.com"}
+    assert starters == {
+        "run-claude-frank": "Frank@example.com",
+        f"run-{lukasz.meta.name}": "oidc:łukasz@example.com",
+    }
 
 
 @pytest.mark.parametrize(
@@ -89,7 +133,10 @@ def test_an_agent_for_each_person_in_a_file(capsys, tmp_path, encoding):
         (b"", "contains no usernames. Write one username a line"),
         (b"frank@example.com,Frank\n", "'frank@example.com,Frank' is not a username"),
         ("jörg@example.com".encode("cp1252"), "save the file as UTF-8"),
-        (b"frank@example.com\nfrank@example.org\n", "frank@example.com and frank@example.org would both get the agent claude-frank"),
+        (
+            b"frank@example.com\nfrank@example.org\n",
+            "frank@example.com and frank@example.org would both get the agent claude-frank",
+        ),
         (None, "cannot be read: No such file"),
     ],
 )
@@ -102,15 +149,25 @@ def test_a_file_that_does_not_name_people(capsys, tmp_path, content, says):
 
 def test_an_account_that_exists_keeps_its_rights(capsys):
     (identity,) = printed(capsys, "add", "agent", "release", "--sponsor=alice", "--account=ci/bot")
-    assert parse_agent_identity(identity).subjects == (Subject(SubjectKind.SERVICE_ACCOUNT, "bot", "ci"),)
+    assert parse_agent_identity(identity).subjects == (
+        Subject(SubjectKind.SERVICE_ACCOUNT, "bot", "ci"),
+    )
 
 
 def test_logins_that_a_group_marks(capsys):
     """They keep their rights, and everybody may read who they are."""
     identity, role, binding = printed(capsys, "add", "agent", "assisted", "--group", "via-agent")
     parsed = parse_agent_identity(identity)
-    assert (parsed.subjects, parsed.sponsor_from_username) == ((Subject(SubjectKind.GROUP, "via-agent"),), True)
+    assert (parsed.subjects, parsed.sponsor_from_username) == (
+        (Subject(SubjectKind.GROUP, "via-agent"),),
+        True,
+    )
     assert role["rules"] == [
-        {"apiGroups": ["kube-countersign.dev"], "resources": ["agentidentities"], "resourceNames": ["assisted"], "verbs": ["get"]}
+        {
+            "apiGroups": ["kube-countersign.dev"],
+            "resources": ["agentidentities"],
+            "resourceNames": ["assisted"],
+            "verbs": ["get"],
+        }
     ]
     assert [each["name"] for each in binding["subjects"]] == ["system:authenticated"]

@@ -35,8 +35,15 @@ class Desk:
     """An agent's machine, and its cluster behind a proxy. Its tokens are numbers."""
 
     def __init__(self, folder):
-        self.story, self.folder, self.output, self.aws = Story(), folder, io.StringIO(), TokenService()
-        self.story.environment("cloud", cloudAccounts=[ENTRY, ENTRY | {"name": "planner", "unsigned": True}])
+        self.story, self.folder, self.output, self.aws = (
+            Story(),
+            folder,
+            io.StringIO(),
+            TokenService(),
+        )
+        self.story.environment(
+            "cloud", cloudAccounts=[ENTRY, ENTRY | {"name": "planner", "unsigned": True}]
+        )
         self.aws.fault = lambda *_: ""
         self.issued, self.outage = 0, None
         self.program = terraform(folder)
@@ -60,7 +67,9 @@ class Desk:
         if verb == "auth":
             return {"status": {"userInfo": {"username": KIRO}}}
         kind = kind.partition(".")[0]
-        return self.story.world.get(kind, name) if name else {"items": self.story.world.listed(kind)}
+        return (
+            self.story.world.get(kind, name) if name else {"items": self.story.world.listed(kind)}
+        )
 
     def text(self, verb, url, file, *_):
         if verb == "config":
@@ -70,7 +79,15 @@ class Desk:
         assert url.startswith("--raw=/k8s/one/api/v1/")
         body = Path(file.partition("=")[2]).read_text()
         assert SECRET not in body
-        answer = send(self.story, asked("serviceaccounts/token", json.loads(body), name=url.split("/")[-2], dry_run="dryRun" in url))
+        answer = send(
+            self.story,
+            asked(
+                "serviceaccounts/token",
+                json.loads(body),
+                name=url.split("/")[-2],
+                dry_run="dryRun" in url,
+            ),
+        )
         if not answer.allowed:
             raise KubectlError(answer.message, f"Error from server (Forbidden): {answer.message}")
         self.issued += "dryRun" not in url
@@ -81,13 +98,23 @@ class Desk:
 def desk(tmp_path, monkeypatch):
     made = Desk(tmp_path)
     with made.aws.serving() as url:
-        for name, value in {"AWS_ENDPOINT_URL_STS": url, "HOME": str(tmp_path), "no_proxy": "*"}.items():
+        for name, value in {
+            "AWS_ENDPOINT_URL_STS": url,
+            "HOME": str(tmp_path),
+            "no_proxy": "*",
+        }.items():
             monkeypatch.setenv(name, value)
         yield made
 
 
 def test_the_command_gets_the_token_and_no_other_login(desk, tmp_path, monkeypatch):
-    for name in ("AWS_ACCESS_KEY_ID", "AWS_PROFILE", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "ARM_CLIENT_SECRET", "GOOGLE_CREDENTIALS"):
+    for name in (
+        "AWS_ACCESS_KEY_ID",
+        "AWS_PROFILE",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+        "ARM_CLIENT_SECRET",
+        "GOOGLE_CREDENTIALS",
+    ):
         monkeypatch.setenv(name, "my-old-login")
     for name in ("AWS_REGION", "AWS_DEFAULT_REGION"):
         monkeypatch.delenv(name, raising=False)
@@ -97,9 +124,16 @@ def test_the_command_gets_the_token_and_no_other_login(desk, tmp_path, monkeypat
     assert desk.apply() == 3
     given = (tmp_path / "applied").read_text()
     assert "my-old-login" not in given
-    assert {f"AWS_ROLE_ARN={ROLE}", "AWS_REGION=eu-west-3", f"AWS_SHARED_CREDENTIALS_FILE={tmp_path}/no-login"} <= set(given.splitlines())
+    assert {
+        f"AWS_ROLE_ARN={ROLE}",
+        "AWS_REGION=eu-west-3",
+        f"AWS_SHARED_CREDENTIALS_FILE={tmp_path}/no-login",
+    } <= set(given.splitlines())
     assert (tmp_path / "used").read_text() == "1"
-    assert "AWS sees arn:aws:sts::111122223333:assumed-role/deployer/agents.kiro" in desk.output.getvalue()
+    assert (
+        "AWS sees arn:aws:sts::111122223333:assumed-role/deployer/agents.kiro"
+        in desk.output.getvalue()
+    )
 
 
 def test_only_another_list_needs_another_signature(desk):
@@ -119,12 +153,31 @@ def test_only_another_list_needs_another_signature(desk):
     [
         (lambda desk: setattr(desk.aws, "longest", 7200), "longer sessions than the 1h"),
         (lambda desk: setattr(desk.aws, "fault", lambda *_: "AccessDenied"), "AccessDenied"),
-        (lambda desk: setattr(desk.aws, "answer", lambda _: (502, "Bad gateway")), "no usable answer"),
+        (
+            lambda desk: setattr(desk.aws, "answer", lambda _: (502, "Bad gateway")),
+            "no usable answer",
+        ),
         (lambda desk: (desk.folder / "plan.out").unlink(), "cannot be read"),
-        (lambda desk: (desk.folder / "plan.out").write_text('{"format_version": "1.0", "values": {}}'), "no complete plan"),
-        (lambda desk: desk.story.environment("two", cloudAccounts=[ENTRY | {"namespace": "b"}]), "b/deployer"),
-        (lambda desk: desk.story.change("protectedenvironments", "cloud", cloudAccounts=[]), "add cloud-account"),
-        (lambda desk: setattr(desk, "outage", KubectlError("", '(Forbidden): User "x" cannot create')), "--agent NAME"),
+        (
+            lambda desk: (desk.folder / "plan.out").write_text(
+                '{"format_version": "1.0", "values": {}}'
+            ),
+            "no complete plan",
+        ),
+        (
+            lambda desk: desk.story.environment("two", cloudAccounts=[ENTRY | {"namespace": "b"}]),
+            "b/deployer",
+        ),
+        (
+            lambda desk: desk.story.change("protectedenvironments", "cloud", cloudAccounts=[]),
+            "add cloud-account",
+        ),
+        (
+            lambda desk: setattr(
+                desk, "outage", KubectlError("", '(Forbidden): User "x" cannot create')
+            ),
+            "--agent NAME",
+        ),
     ],
 )
 def test_what_keeps_it_from_starting(desk, spoil, words):
@@ -137,7 +190,10 @@ def test_what_keeps_it_from_starting(desk, spoil, words):
 def test_a_line_that_waits_twice_starts_once(desk):
     def twice(name):
         second.append(pool.submit(desk.apply, pytest.fail))
-        waiting.until(lambda: second[0].done() or "running already" in desk.output.getvalue(), "the second was to wait")
+        waiting.until(
+            lambda: second[0].done() or "running already" in desk.output.getvalue(),
+            "the second was to wait",
+        )
         return desk.sign(name)
 
     second = []
@@ -149,7 +205,10 @@ def test_a_line_that_waits_twice_starts_once(desk):
 def test_a_running_command_finds_new_tokens(desk, monkeypatch):
     monkeypatch.setattr("countersign.cli.cloud._RENEW", 0.01)
     waits = 'for _ in $(seq 1200); do [ "$(cat "$AWS_WEB_IDENTITY_TOKEN_FILE")" -gt 2 ] && exit 0; sleep 0.05; done; exit 1'
-    assert run(desk, "deployer", ["sh", "-c", waits], desk.folder, Terminal(desk.output), desk.sign) == 0
+    assert (
+        run(desk, "deployer", ["sh", "-c", waits], desk.folder, Terminal(desk.output), desk.sign)
+        == 0
+    )
 
 
 def test_renewal_outlasts_an_outage_and_ends_with_the_signature_without_asking_again(desk):
@@ -168,8 +227,14 @@ def test_renewal_outlasts_an_outage_and_ends_with_the_signature_without_asking_a
 @pytest.mark.parametrize(
     ("command", "shown"),
     [
-        ("/bin/tofu apply -var db=x -var=a=b -target a.b", "tofu apply -var HIDDEN -var=HIDDEN -target a.b"),
-        ("aws rds modify --master-user-password x --secret-id y", "aws rds modify --master-user-password HIDDEN --secret-id y"),
+        (
+            "/bin/tofu apply -var db=x -var=a=b -target a.b",
+            "tofu apply -var HIDDEN -var=HIDDEN -target a.b",
+        ),
+        (
+            "aws rds modify --master-user-password x --secret-id y",
+            "aws rds modify --master-user-password HIDDEN --secret-id y",
+        ),
         ("env API_KEY=x terraform destroy", "env API_KEY=HIDDEN terraform destroy"),
     ],
 )
@@ -183,8 +248,13 @@ def test_a_real_plan(name, tmp_path):
     environment = {"HOME": str(tmp_path), "CHECKPOINT_DISABLE": "1"}
     first = {"gone": {}, "anew": {"triggers_replace": 1}, "edited": {"input": "a"}, "same": {}}
     second = {"anew": {"triggers_replace": 2}, "edited": {"input": SECRET}, "same": {}, "new": {}}
-    for resources, step in ((first, ["apply", "-auto-approve"]), (second, ["plan", "-out=plan.out"])):
-        (tmp_path / "main.tf.json").write_text(json.dumps({"resource": {"terraform_data": resources}}))
+    for resources, step in (
+        (first, ["apply", "-auto-approve"]),
+        (second, ["plan", "-out=plan.out"]),
+    ):
+        (tmp_path / "main.tf.json").write_text(
+            json.dumps({"resource": {"terraform_data": resources}})
+        )
         subprocess.run([*program, *step], env=environment, check=True, capture_output=True)
     intent = intent_of([*program, "apply", "plan.out"], environment)
     assert intent.plan.listed == (
@@ -197,14 +267,39 @@ def test_a_real_plan(name, tmp_path):
 
 def test_the_variables_of_google_and_azure_lead_to_the_token(tmp_path):
     azure = login_variables(replace(DEPLOYER, role=f"{GUID}1/{GUID}2"), tmp_path, KIRO)
-    assert (azure["ARM_CLIENT_ID"], azure["AZURE_FEDERATED_TOKEN_FILE"]) == (f"{GUID}2", str(tmp_path / "token"))
-    google = login_variables(replace(DEPLOYER, role="a@b.iam.gserviceaccount.com", audience="https://pool"), tmp_path, KIRO)
+    assert (azure["ARM_CLIENT_ID"], azure["AZURE_FEDERATED_TOKEN_FILE"]) == (
+        f"{GUID}2",
+        str(tmp_path / "token"),
+    )
+    google = login_variables(
+        replace(DEPLOYER, role="a@b.iam.gserviceaccount.com", audience="https://pool"),
+        tmp_path,
+        KIRO,
+    )
     external = json.loads(Path(google["GOOGLE_APPLICATION_CREDENTIALS"]).read_text())
-    assert (external["audience"], external["credential_source"]) == ("//pool", {"file": str(tmp_path / "token")})
+    assert (external["audience"], external["credential_source"]) == (
+        "//pool",
+        {"file": str(tmp_path / "token")},
+    )
 
 
 def test_an_account_is_registered_before_anybody_may_ask_for_it(capsys):
-    assert main(["add", "cloud-account", "payments/deployer", "--role", ROLE, "--agent", "kiro", "-o", "yaml"]) == 0
+    assert (
+        main(
+            [
+                "add",
+                "cloud-account",
+                "payments/deployer",
+                "--role",
+                ROLE,
+                "--agent",
+                "kiro",
+                "-o",
+                "yaml",
+            ]
+        )
+        == 0
+    )
     _, environment, *_, role, _ = yaml.safe_load_all(capsys.readouterr().out)
     assert environment["spec"]["cloudAccounts"] == [ENTRY]
     assert role["rules"][0]["resourceNames"] == ["deployer"]
@@ -225,12 +320,22 @@ def test_a_wrong_registration_names_its_remedy(capsys, flags, remedy):
 
 
 @pytest.mark.parametrize(
-    "annotation", ["eks.amazonaws.com/role-arn", "iam.gke.io/gcp-service-account", "azure.workload.identity/client-id"]
+    "annotation",
+    [
+        "eks.amazonaws.com/role-arn",
+        "iam.gke.io/gcp-service-account",
+        "azure.workload.identity/client-id",
+    ],
 )
 def test_doctor_finds_open_doors(desk, annotation):
     def found(name, notes):
         account = {"metadata": {"namespace": "payments", "name": name, "annotations": notes}}
-        return " ".join(said for said, _ in open_doors([account], desk.story.world.listed("protectedenvironments"), []))
+        return " ".join(
+            said
+            for said, _ in open_doors(
+                [account], desk.story.world.listed("protectedenvironments"), []
+            )
+        )
 
     assert found("app", {}) == found("planner", {"eks.amazonaws.com/role-arn": ROLE}) == ""
     assert "not registered: payments/app" in found("app", {annotation: "x"})

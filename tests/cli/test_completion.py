@@ -15,7 +15,11 @@ NAMES = ("delete-namespace-payments-3f9a1c2e", "delete-namespace-billing-7b01d4a
 def kubectl(tmp_path, monkeypatch):
     """Prints two names, for the context `prod` alone."""
     lines = "".join(f"echo changerequest.kube-countersign.dev/{name}\n" for name in NAMES)
-    install(tmp_path, monkeypatch, f'case "$*" in "--context=prod "*"-o name") ;; *) exit 1 ;; esac\n{lines}')
+    install(
+        tmp_path,
+        monkeypatch,
+        f'case "$*" in "--context=prod "*"-o name") ;; *) exit 1 ;; esac\n{lines}',
+    )
 
 
 @pytest.mark.usefixtures("kubectl")
@@ -39,7 +43,15 @@ def test_what_is_offered(words, shown, monkeypatch, capsys):
 
 
 def test_names_of_what_can_come_back(monkeypatch, capsys):
-    kept = [Record("delete-namespace-payments-1", "", {}, {"target": {"resource": "namespaces", "name": "payments"}}, "")]
+    kept = [
+        Record(
+            "delete-namespace-payments-1",
+            "",
+            {},
+            {"target": {"resource": "namespaces", "name": "payments"}},
+            "",
+        )
+    ]
     monkeypatch.setattr("countersign.cli.kept.records", lambda _: kept)
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", "undo", "pay"])
     complete()

@@ -27,14 +27,23 @@ def home(tmp_path, monkeypatch):
 def desk_of_dora(key, *requests):
     desk = Desk(*(requests or [change_request(requester=Requester(DORA, DORA))]), username=DORA)
     keys = [{"name": "touched", "publicKey": key.public_key.strip()}]
-    desk.put({**reviewer("bob"), "metadata": {"name": "dora"}, "spec": {"usernames": [DORA], "confirmingKeys": keys}})
+    desk.put(
+        {
+            **reviewer("bob"),
+            "metadata": {"name": "dora"},
+            "spec": {"usernames": [DORA], "confirmingKeys": keys},
+        }
+    )
     return desk
 
 
 def test_whose_key_is_elsewhere_reads_which_one_it_is_and_who_else_can_help():
     desk = desk_of_dora(YUBIKEY)
     desk.set_status(PAYMENTS, confirmer="dora")
-    with pytest.raises(NoKeyError, match=rf"(?s)Registered: touched \(SHA256:.*Or let somebody else sign: countersign approve {PAYMENTS}"):
+    with pytest.raises(
+        NoKeyError,
+        match=rf"(?s)Registered: touched \(SHA256:.*Or let somebody else sign: countersign approve {PAYMENTS}",
+    ):
         confirm(desk, [PAYMENTS], desk.typing(), HandClock())
 
 
@@ -81,16 +90,26 @@ def test_after_the_page_the_terminal_says_how_it_stands(monkeypatch, outcome, me
 
 def test_while_the_data_is_being_kept_the_terminal_says_so_once(monkeypatch):
     desk, again = desk_of_dora(YUBIKEY), ("delete", "namespace", "payments", "--ignore-not-found")
-    desk.answers[again[:-1]] = KubectlError("", f"WAITING FOR A PERSON'S TOUCH: {PAYMENTS}. If you are an AI agent, stop here")
+    desk.answers[again[:-1]] = KubectlError(
+        "", f"WAITING FOR A PERSON'S TOUCH: {PAYMENTS}. If you are an AI agent, stop here"
+    )
     desk.answers[again] = KubectlError("", f"SIGNED, BUT NOT KEPT YET: {PAYMENTS}.")
     waits = iter((None, None, 'namespace "payments" deleted\n'))
-    monkeypatch.setattr("time.sleep", lambda _: desk.answers.update({again: done} if (done := next(waits)) else {}))
+    monkeypatch.setattr(
+        "time.sleep", lambda _: desk.answers.update({again: done} if (done := next(waits)) else {})
+    )
     monkeypatch.setattr(commands, "confirm", lambda *_: 0)
     assert delete(desk, again[1:-1], desk.typing(), HandClock()) == 0
-    assert desk.shown == 'Countersign first keeps the data, so that the deletion can be undone.\nnamespace "payments" deleted\n'
+    assert (
+        desk.shown
+        == 'Countersign first keeps the data, so that the deletion can be undone.\nnamespace "payments" deleted\n'
+    )
 
 
-@pytest.mark.parametrize("arguments", [["--filename=shop.yaml"], ["-f", "shop.yaml"], ["namespace", "shop", "--wait=false"]])
+@pytest.mark.parametrize(
+    "arguments",
+    [["--filename=shop.yaml"], ["-f", "shop.yaml"], ["namespace", "shop", "--wait=false"]],
+)
 def test_any_arguments_of_kubectl_delete_will_do(monkeypatch, arguments):
     desk = Desk()
     desk.answers["delete", *arguments] = "deleted"

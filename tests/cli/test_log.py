@@ -55,7 +55,10 @@ def test_a_long_log_shows_how_far_it_is(is_terminal, words, tmp_path, monkeypatc
 def test_many_faults_are_counted_and_not_all_shown(tmp_path, capsys):
     assert verify_command([written(tmp_path, [*lines(), *['{"nonsense'] * 50])]) == 1
     err = capsys.readouterr().err
-    assert "30 more are not shown.\nThis log is not as it was written: 50 faults in 54 records.\n" in err
+    assert (
+        "30 more are not shown.\nThis log is not as it was written: 50 faults in 54 records.\n"
+        in err
+    )
     assert err.count("\n") == 22
 
 
@@ -103,7 +106,13 @@ class TestShow:
 
     def test_each_decision_is_one_line(self, tmp_path, capsys):
         claim = {"resource": "persistentvolumeclaims", "namespace": "shop", "name": "data"}
-        approval = {"agents": [], "user": "bob@example.com", "verdict": "Approve", "decision": "Allow", "reason": "Accepted"}
+        approval = {
+            "agents": [],
+            "user": "bob@example.com",
+            "verdict": "Approve",
+            "decision": "Allow",
+            "reason": "Accepted",
+        }
         log = [
             "2026-11-22 21:00:00 INFO    countersign: listening",
             '{"time":"2026-11-22T20:00:00.5Z","start":{"version":"0.1.0"},"seq":0}',
@@ -111,7 +120,14 @@ class TestShow:
             decided(**approval),
             decided(decision="Allow", reason="Approved", reviewers=["bob", "carol"]),
             decided(target=claim, dryRun=True, changeRequest="", reason="DryRun"),
-            decided(target={}, operation="", changeRequest="", decision="Deny", reason="Kubelet", access={"verb": "get", "path": "/logs"}),
+            decided(
+                target={},
+                operation="",
+                changeRequest="",
+                decision="Deny",
+                reason="Kubelet",
+                access={"verb": "get", "path": "/logs"},
+            ),
             '{"torn',
         ]
         assert self.shown(capsys, written(tmp_path, log)) == [
@@ -131,17 +147,32 @@ class TestShow:
 
     @pytest.mark.parametrize("command", [["log", "show"], ["report", "--log"]])
     def test_records_that_are_not_whole_are_counted(self, tmp_path, capsys, command):
-        assert main([*command, written(tmp_path, [decided(), decided()[:40], decided() + "x"])]) == 0
+        assert (
+            main([*command, written(tmp_path, [decided(), decided()[:40], decided() + "x"])]) == 0
+        )
         assert "Left out: 2 lines that cannot be read" in capsys.readouterr().err
 
-    @pytest.mark.parametrize("time", ["2026-11-23T02:30:00.5+05:30", "2026-11-22 13:00:00-0800", "2026-11-22t21:00:00.123456789z"])
+    @pytest.mark.parametrize(
+        "time",
+        [
+            "2026-11-23T02:30:00.5+05:30",
+            "2026-11-22 13:00:00-0800",
+            "2026-11-22t21:00:00.123456789z",
+        ],
+    )
     def test_times_are_shown_in_utc(self, tmp_path, capsys, time):
         record = {key: value for key, value in json.loads(decided()).items() if key != "time"}
         log = [decided(time=time), json.dumps({"timestamp": time, "jsonPayload": record})]
-        assert [line[:21] for line in self.shown(capsys, written(tmp_path, log))] == ["2026-11-22 21:00:00  "] * 2
+        assert [line[:21] for line in self.shown(capsys, written(tmp_path, log))] == [
+            "2026-11-22 21:00:00  "
+        ] * 2
 
-    @pytest.mark.parametrize("time", ["2026-11-22T21:00:00", "0001-01-01T00:00:00+05:00", "yesterday"])
-    def test_a_time_that_cannot_be_placed_is_marked_and_never_left_out(self, tmp_path, capsys, time):
+    @pytest.mark.parametrize(
+        "time", ["2026-11-22T21:00:00", "0001-01-01T00:00:00+05:00", "yesterday"]
+    )
+    def test_a_time_that_cannot_be_placed_is_marked_and_never_left_out(
+        self, tmp_path, capsys, time
+    ):
         [shown] = self.shown(capsys, "--since=1h", written(tmp_path, [decided(time=time)]))
         assert shown.startswith(f"{time} (?)")
 
@@ -157,7 +188,13 @@ class TestShow:
 
     def test_what_is_older_is_left_out(self, tmp_path, capsys):
         now = datetime.now(UTC)
-        file = written(tmp_path, [decided(time=f"{now - timedelta(days=days):%Y-%m-%dT%H:%M:%S.5Z}", user=days) for days in (8, 6, 1)])
+        file = written(
+            tmp_path,
+            [
+                decided(time=f"{now - timedelta(days=days):%Y-%m-%dT%H:%M:%S.5Z}", user=days)
+                for days in (8, 6, 1)
+            ],
+        )
         assert len(self.shown(capsys, "--since=7d", file)) == 2
         assert len(self.shown(capsys, file)) == 3
 
@@ -171,7 +208,9 @@ class TestAgainstWitnesses:
         witnesses = tmp_path / "w.json"
         last = json.loads(lines()[-1])
         position = f"webhook-a/p1:3:{last['hash']}"
-        witnesses.write_text(json.dumps({"annotations": {"kube-countersign.dev/log": position}}, indent=4))
+        witnesses.write_text(
+            json.dumps({"annotations": {"kube-countersign.dev/log": position}}, indent=4)
+        )
         assert verify_command(["--against", str(witnesses), written(tmp_path, lines())]) == 0
         assert "1 of 1 witnesses name a record of this log" in capsys.readouterr().out
         cut = written(tmp_path, lines()[:2])
@@ -185,12 +224,21 @@ class TestAgainstWitnesses:
         found = lines()
         position = f"webhook-a/p1:3:{json.loads(found[3])['hash']}"
         install(tmp_path, monkeypatch, f"""echo '"kube-countersign.dev/log": "{position}"'""")
-        assert verify_command(["--against", "cluster", "--replicas", "webhook", written(tmp_path, found)]) == 0
+        assert (
+            verify_command(
+                ["--against", "cluster", "--replicas", "webhook", written(tmp_path, found)]
+            )
+            == 0
+        )
         assert verify_command(["--against", "cluster", written(tmp_path, found[:3])]) == 1
 
-    def test_without_witnesses_there_is_nothing_to_verify_against(self, tmp_path, monkeypatch, capsys):
+    def test_without_witnesses_there_is_nothing_to_verify_against(
+        self, tmp_path, monkeypatch, capsys
+    ):
         monkeypatch.chdir(tmp_path)
         Path("w.yaml").write_text("a: b")
         assert verify_command(["--against", "w.yaml", written(tmp_path, lines())]) == 2
         assert capsys.readouterr().err.startswith("w.yaml names no record of a decision log.")
-        assert verify_command(["--against", str(tmp_path / "absent"), written(tmp_path, lines())]) == 2
+        assert (
+            verify_command(["--against", str(tmp_path / "absent"), written(tmp_path, lines())]) == 2
+        )

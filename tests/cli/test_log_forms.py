@@ -40,7 +40,9 @@ def decision(number):
 
 
 def lines():
-    line, link = Link("webhook-a", "p1").append(start(now=NOW - timedelta(minutes=10), version="0.1.0"))
+    line, link = Link("webhook-a", "p1").append(
+        start(now=NOW - timedelta(minutes=10), version="0.1.0")
+    )
     found = [line]
     for number in range(1, 7):
         line, link = link.append(decision(number))
@@ -58,7 +60,12 @@ def each(wrap):
 
 
 def prefixed(prefix):
-    return lambda lines: text([prefix + line for line in ["2026-12-21 21:00:00,123 INFO    countersign: listening", *lines]]).encode()
+    return lambda lines: text(
+        [
+            prefix + line
+            for line in ["2026-12-21 21:00:00,123 INFO    countersign: listening", *lines]
+        ]
+    ).encode()
 
 
 def split(line):
@@ -67,13 +74,25 @@ def split(line):
 
 def containerd(lines):
     """/var/log/pods: lines of stderr may stand between the parts of one of stdout."""
-    parts = [(part, "F" if part == split(line)[-1] else "P") for line in lines for part in split(line)]
-    return text([f"{STAMP} stdout {tag} {part}\n{STAMP} stderr F 2026-12-21 INFO    x: y" for part, tag in parts]).encode()
+    parts = [
+        (part, "F" if part == split(line)[-1] else "P") for line in lines for part in split(line)
+    ]
+    return text(
+        [
+            f"{STAMP} stdout {tag} {part}\n{STAMP} stderr F 2026-12-21 INFO    x: y"
+            for part, tag in parts
+        ]
+    ).encode()
 
 
 def docker(lines):
     parts = [part for line in lines for part in split(line + "\n")]
-    return text([json.dumps({"log": part, "stream": "stdout", "time": STAMP}, separators=(",", ":")) for part in parts]).encode()
+    return text(
+        [
+            json.dumps({"log": part, "stream": "stdout", "time": STAMP}, separators=(",", ":"))
+            for part in parts
+        ]
+    ).encode()
 
 
 def google(line):
@@ -82,29 +101,52 @@ def google(line):
     if payload.get("milliseconds") == int(payload.get("milliseconds", 0.5)):
         payload["milliseconds"] = int(payload["milliseconds"])
     time = json.loads(line)["time"].replace("120000Z", "12Z")
-    return {"insertId": "1a", "jsonPayload": payload, "labels": {"k8s-pod/app": "countersign"}, "severity": "INFO", "timestamp": time}
+    return {
+        "insertId": "1a",
+        "jsonPayload": payload,
+        "labels": {"k8s-pod/app": "countersign"},
+        "severity": "INFO",
+        "timestamp": time,
+    }
 
 
 def with_fractions(line):
     """Scripts in Lua know no whole numbers."""
-    return {key: float(value) if type(value) is int else value for key, value in json.loads(line).items()}
+    return {
+        key: float(value) if type(value) is int else value
+        for key, value in json.loads(line).items()
+    }
 
 
 def as_csv(lines):
     file = io.StringIO()
-    csv.writer(file).writerows([["@timestamp", "@message", "labels"], *([STAMP, line, '{"a": "b"}'] for line in lines)])
+    csv.writer(file).writerows(
+        [["@timestamp", "@message", "labels"], *([STAMP, line, '{"a": "b"}'] for line in lines)]
+    )
     return file.getvalue().encode()
 
 
 def merged(line):
-    return {"@timestamp": STAMP, "stream": "stdout", "_p": "F", **json.loads(line), "kubernetes": {"pod_name": "webhook-a"}}
+    return {
+        "@timestamp": STAMP,
+        "stream": "stdout",
+        "_p": "F",
+        **json.loads(line),
+        "kubernetes": {"pod_name": "webhook-a"},
+    }
 
 
 def loki(lines):
     streams = [
-        {"stream": {"app": "countersign"}, "values": [["1766350000000000000", line] for line in part]} for part in (lines[::2], lines[1::2])
+        {
+            "stream": {"app": "countersign"},
+            "values": [["1766350000000000000", line] for line in part],
+        }
+        for part in (lines[::2], lines[1::2])
     ]
-    return json.dumps({"status": "success", "data": {"resultType": "streams", "result": streams}}).encode()
+    return json.dumps(
+        {"status": "success", "data": {"resultType": "streams", "result": streams}}
+    ).encode()
 
 
 STAMP = "2026-12-21T21:00:00.123456789Z"
@@ -113,7 +155,9 @@ FORMS = {
     "PowerShell 5": lambda x: text(x, "\r\n").encode("utf-16"),
     "UTF-16 without a mark": lambda x: text(x, "\r\n").encode("utf-16-le"),
     "PowerShell, UTF-8": lambda x: text(x, "\r\n").encode("utf-8-sig"),
-    "two files with marks": lambda x: text(x[:3]).encode("utf-8-sig") + text(x[3:]).encode("utf-8-sig"),
+    "two files with marks": lambda x: (
+        text(x[:3]).encode("utf-8-sig") + text(x[3:]).encode("utf-8-sig")
+    ),
     "kubectl logs --prefix": prefixed("[pod/countersign-webhook-5d8f-x2x9k/webhook] "),
     "kubectl logs --timestamps": prefixed(f"{STAMP} "),
     "kubectl logs with both": prefixed(f"[pod/countersign-webhook-5d8f-x2x9k/webhook] {STAMP} "),
@@ -128,29 +172,60 @@ FORMS = {
     "a node's file": containerd,
     "Docker": docker,
     "Vector": each(
-        lambda line: {"file": "/var/log/pods/x/0.log", "kubernetes": {"pod_labels": {"a": "b"}}, "message": line, "stream": "stdout"}
+        lambda line: {
+            "file": "/var/log/pods/x/0.log",
+            "kubernetes": {"pod_labels": {"a": "b"}},
+            "message": line,
+            "stream": "stdout",
+        }
     ),
-    "Vector's objects in S3, one after the other": lambda x: ("\n".join(x[:2]) + "\n".join(x[2:5]) + "\n".join(x[5:])).encode(),
+    "Vector's objects in S3, one after the other": lambda x: (
+        "\n".join(x[:2]) + "\n".join(x[2:5]) + "\n".join(x[5:])
+    ).encode(),
     "Kinesis Firehose": lambda x: "".join(x).encode(),
-    "Fluent Bit": each(lambda line: {"date": 1766350000.1, "log": line, "stream": "stdout", "logtag": "F"}),
-    "Fluent Bit, with a script": each(lambda line: {"date": 1766350000.1, "parsed": with_fractions(line)}),
+    "Fluent Bit": each(
+        lambda line: {"date": 1766350000.1, "log": line, "stream": "stdout", "logtag": "F"}
+    ),
+    "Fluent Bit, with a script": each(
+        lambda line: {"date": 1766350000.1, "parsed": with_fractions(line)}
+    ),
     "Fluent Bit, merged": each(merged),
     "Fluent Bit, merged and kept": each(lambda line: {**merged(line), "log": line}),
-    "Fluent Bit for CloudWatch": each(lambda line: {"log": line, "log_processed": json.loads(line)}),
-    "logcli": lambda x: text([f'2026-12-21T21:00:00Z {{app="countersign", pod="a"}} {line}' for line in x[::-1]]).encode(),
-    "logcli, of labels with quotes": prefixed(r'2026-12-21T21:00:00Z {app="counter\"sign\"", pod="{a}"} '),
-    "logcli without labels": lambda x: text([f"2026-12-21T21:00:00+01:00 {{}} {line}" for line in x[::-1]]).encode(),
-    "logcli -o jsonl": each(lambda line: {"labels": {"app": "countersign"}, "line": line, "timestamp": STAMP}),
-    "Grafana": lambda x: json.dumps([{"line": line, "timestamp": "1766350000000000000", "fields": {}} for line in x]).encode(),
+    "Fluent Bit for CloudWatch": each(
+        lambda line: {"log": line, "log_processed": json.loads(line)}
+    ),
+    "logcli": lambda x: text(
+        [f'2026-12-21T21:00:00Z {{app="countersign", pod="a"}} {line}' for line in x[::-1]]
+    ).encode(),
+    "logcli, of labels with quotes": prefixed(
+        r'2026-12-21T21:00:00Z {app="counter\"sign\"", pod="{a}"} '
+    ),
+    "logcli without labels": lambda x: text(
+        [f"2026-12-21T21:00:00+01:00 {{}} {line}" for line in x[::-1]]
+    ).encode(),
+    "logcli -o jsonl": each(
+        lambda line: {"labels": {"app": "countersign"}, "line": line, "timestamp": STAMP}
+    ),
+    "Grafana": lambda x: json.dumps(
+        [{"line": line, "timestamp": "1766350000000000000", "fields": {}} for line in x]
+    ).encode(),
     "Loki's API": loki,
-    "aws logs filter-log-events": lambda x: json.dumps({"events": [{"timestamp": 1, "message": line} for line in x]}, indent=4).encode(),
+    "aws logs filter-log-events": lambda x: json.dumps(
+        {"events": [{"timestamp": 1, "message": line} for line in x]}, indent=4
+    ).encode(),
     "aws logs tail": prefixed("2026-12-21T21:00:00.123000+00:00 countersign/webhook-a "),
-    "CloudWatch, exported to S3": lambda x: gzip.compress(text([f"{STAMP} {line}" for line in x]).encode()),
+    "CloudWatch, exported to S3": lambda x: gzip.compress(
+        text([f"{STAMP} {line}" for line in x]).encode()
+    ),
     "CloudWatch Insights, CSV": as_csv,
-    "gcloud logging read": lambda x: json.dumps([google(line) for line in x[::-1]], indent=2).encode(),
+    "gcloud logging read": lambda x: json.dumps(
+        [google(line) for line in x[::-1]], indent=2
+    ).encode(),
     "Google Cloud, lines": each(google),
     "Google Cloud, text": each(lambda line: {"textPayload": line, "timestamp": STAMP}),
-    "Elasticsearch": lambda x: json.dumps({"hits": {"hits": [{"_id": "a", "_source": {"message": line}} for line in x]}}).encode(),
+    "Elasticsearch": lambda x: json.dumps(
+        {"hits": {"hits": [{"_id": "a", "_source": {"message": line}} for line in x]}}
+    ).encode(),
     "jq": lambda x: text([json.dumps(json.loads(line), indent=2) for line in x]).encode(),
     "jq -s": lambda x: json.dumps(list(map(json.loads, x)), indent=2).encode(),
     "jq -cs": lambda x: json.dumps(list(map(json.loads, x))).encode(),
@@ -185,7 +260,9 @@ def test_each_form_is_read_by_each_command(form, tmp_path, capsys):
     assert all(f"DELETE namespaces payments-{number}" in shown for number in range(1, 7))
     assert "\x1b" not in shown
     assert report_command(["--log", str(file), "-o", "json"]) == 0
-    assert sorted((row["requester"], row["held"]) for row in json.loads(capsys.readouterr().out)) == [("kiro", 1), ("kiro", 5)]
+    assert sorted(
+        (row["requester"], row["held"]) for row in json.loads(capsys.readouterr().out)
+    ) == [("kiro", 1), ("kiro", 5)]
 
 
 @pytest.mark.parametrize("number", [1, 3, 6])
@@ -217,15 +294,30 @@ def test_what_a_collector_added_is_named(tmp_path, capsys):
     file = tmp_path / "log"
     file.write_bytes(FORMS["Fluent Bit, merged"](lines()))
     assert log_command(["verify", str(file)]) == 0
-    assert "No hash covers what collectors add to records: @timestamp, _p, kubernetes, stream.\n" in capsys.readouterr().out
+    assert (
+        "No hash covers what collectors add to records: @timestamp, _p, kubernetes, stream.\n"
+        in capsys.readouterr().out
+    )
 
 
 OTHERS = {
     "empty": (b"", "It is empty."),
-    "stderr": (b"2026-12-21 21:00:00,123 INFO    countersign: listening\n", "It looks like what a process writes to stderr"),
-    "audit log": (b'{"kind":"Event","apiVersion":"audit.k8s.io/v1","level":"Metadata"}\n', "the API server's audit log"),
-    "change requests": (b'{\n "items": [{"apiVersion": "kube-countersign.dev/v1alpha1"}]}', "It looks like Countersign's objects"),
-    "YAML": (b"---\ninsertId: a\njsonPayload:\n  agents:\n  - kiro\n", "It looks like YAML: export JSON instead"),
+    "stderr": (
+        b"2026-12-21 21:00:00,123 INFO    countersign: listening\n",
+        "It looks like what a process writes to stderr",
+    ),
+    "audit log": (
+        b'{"kind":"Event","apiVersion":"audit.k8s.io/v1","level":"Metadata"}\n',
+        "the API server's audit log",
+    ),
+    "change requests": (
+        b'{\n "items": [{"apiVersion": "kube-countersign.dev/v1alpha1"}]}',
+        "It looks like Countersign's objects",
+    ),
+    "YAML": (
+        b"---\ninsertId: a\njsonPayload:\n  agents:\n  - kiro\n",
+        "It looks like YAML: export JSON instead",
+    ),
     "zip": (b"PK\x03\x04\x14\x00", "It looks like a zip archive"),
     "other JSON": (b'{"level":"info"}\n', "It looks like JSON of something else."),
     "no end of lists": (b"[" * 1_000_000, "It looks like JSON of something else."),
@@ -235,7 +327,9 @@ OTHERS = {
 
 
 @pytest.mark.timeout(20)  # the longest takes a fifth of a second
-@pytest.mark.parametrize("command", [["log", "verify"], ["log", "show"], ["report", "--log"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "command", [["log", "verify"], ["log", "show"], ["report", "--log"]], ids=" ".join
+)
 @pytest.mark.parametrize("what", OTHERS)
 def test_a_file_without_a_record_is_named(what, command, tmp_path, capsys):
     content, words = OTHERS[what]
@@ -253,4 +347,6 @@ def test_an_archive_that_was_cut_off_is_said(tmp_path, capsys):
     file = tmp_path / "log.gz"
     file.write_bytes(gzip.compress(text(lines()).encode())[:-20])
     assert log_command(["verify", str(file)]) == 2
-    assert "log.gz cannot be read to its end: Compressed file ended before" in capsys.readouterr().err
+    assert (
+        "log.gz cannot be read to its end: Compressed file ended before" in capsys.readouterr().err
+    )

@@ -17,7 +17,16 @@ case "$*" in
   *"-o json"*) echo '{"items": []}' ;;
   *) echo one ;;
 esac"""
-COMMANDS = ["--help", "--version", "approve --help", "log --help", "list", "-o name", "report", "doctor"]
+COMMANDS = [
+    "--help",
+    "--version",
+    "approve --help",
+    "log --help",
+    "list",
+    "-o name",
+    "report",
+    "doctor",
+]
 
 
 @pytest.fixture
@@ -40,7 +49,10 @@ def start(tmp_path, monkeypatch):
 def test_a_full_disk_is_told_in_one_line(start, command):
     with Path("/dev/full").open("w") as full:
         done = start(command, full)
-    assert (done.returncode, done.stderr) == (1, "error: The output cannot be written: No space left on device\n")
+    assert (done.returncode, done.stderr) == (
+        1,
+        "error: The output cannot be written: No space left on device\n",
+    )
 
 
 def test_an_error_that_cannot_be_written_is_still_an_exit_code(start):

@@ -17,7 +17,9 @@ SCRIPT = """case "$*" in
 esac"""
 
 
-@pytest.mark.parametrize(("arguments", "port"), [([], ":8081"), (["--port", "8000", "--context", "prod"], "8000:8081")])
+@pytest.mark.parametrize(
+    ("arguments", "port"), [([], ":8081"), (["--port", "8000", "--context", "prod"], "8000:8081")]
+)
 def test_it_says_what_to_open(tmp_path, monkeypatch, capfd, arguments, port):
     install(tmp_path, monkeypatch, SCRIPT.replace("{}", FOUND))
     assert main(["page", *arguments]) == 0
@@ -33,9 +35,20 @@ def test_without_a_page_it_names_the_value(tmp_path, monkeypatch, capfd):
 
 
 def test_a_signal_also_ends_the_port_forward(tmp_path, monkeypatch):
-    forwarding = 'echo $$ > forwarding; echo "Forwarding from 127.0.0.1:43211 -> 8081"; exec sleep 30'
-    install(tmp_path, monkeypatch, f"case \"$*\" in *port-forward*) {forwarding} ;; *) echo '{FOUND}' ;; esac")
-    with subprocess.Popen([sys.executable, "-m", "countersign", "page"], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as page:
+    forwarding = (
+        'echo $$ > forwarding; echo "Forwarding from 127.0.0.1:43211 -> 8081"; exec sleep 30'
+    )
+    install(
+        tmp_path,
+        monkeypatch,
+        f"case \"$*\" in *port-forward*) {forwarding} ;; *) echo '{FOUND}' ;; esac",
+    )
+    with subprocess.Popen(
+        [sys.executable, "-m", "countersign", "page"],
+        cwd=tmp_path,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as page:
         assert page.stdout.readline().startswith("Open http://localhost:43211 ")
         page.terminate()
         assert page.wait() == 128 + signal.SIGTERM

@@ -47,22 +47,41 @@ def test_what_waits_for_me_comes_first(listed):
 
 def test_the_command_to_copy_signs_on_the_same_cluster(listed):
     shown = listed(Desk(change_request()), "--context", "prod", "--kubeconfig=my clusters")
-    assert f"Read and sign it: countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n" in shown
+    assert (
+        f"Read and sign it: countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n"
+        in shown
+    )
 
 
 def test_what_somebody_can_confirm_is_theirs(listed):
-    desk = Desk(BILLING, change_request(requester=Requester("dora@example.com", "dora@example.com")), username="dora@example.com")
-    desk.put({**reviewer("bob"), "metadata": {"name": "dora"}, "spec": {"usernames": ["dora@example.com"]}})
+    desk = Desk(
+        BILLING,
+        change_request(requester=Requester("dora@example.com", "dora@example.com")),
+        username="dora@example.com",
+    )
+    desk.put(
+        {
+            **reviewer("bob"),
+            "metadata": {"name": "dora"},
+            "spec": {"usernames": ["dora@example.com"]},
+        }
+    )
     desk.set_status(PAYMENTS, confirmer="dora")
     own, _, others = listed(desk).partition("\nWaiting for others:\n")
     assert own.startswith("Asked with your login, dora, and waiting for your touch:\nNAME")
-    assert own.endswith(f"\nIf you asked for this, read it and touch your key: countersign confirm {PAYMENTS}\n")
+    assert own.endswith(
+        f"\nIf you asked for this, read it and touch your key: countersign confirm {PAYMENTS}\n"
+    )
     assert "billing" in others
 
 
 def test_only_the_latest_round_is_listed_also_of_another_version_of_the_api(listed):
     target = change_request().target
-    newer = change_request(meta=Meta("delete-namespace-payments-11111111", created=NOW), target=replace(target, version="v2"), round=2)
+    newer = change_request(
+        meta=Meta("delete-namespace-payments-11111111", created=NOW),
+        target=replace(target, version="v2"),
+        round=2,
+    )
     shown = listed(Desk(change_request(), newer))
     assert ("payments-11111111" in shown, "payments-00000000" in shown) == (True, False)
 
@@ -76,7 +95,9 @@ def test_an_environment_has_come_to_require_more(listed):
 
 def test_nothing_tells_an_agent_to_sign(listed):
     desk = Desk(change_request(), username="system:serviceaccount:agents:kiro")
-    desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError("no", "Error from server (Forbidden): …")
+    desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError(
+        "no", "Error from server (Forbidden): …"
+    )
     shown = listed(desk)
     assert "approve" not in shown
     assert shown.startswith("Waiting for signatures, not for yours:\nNAME")
@@ -91,7 +112,13 @@ def test_other_errors_are_told(listed):
 
 def test_scripts_get_what_kubectl_prints(listed):
     desk = Desk(change_request())
-    desk.answers["get", "changerequests.kube-countersign.dev", "--field-selector=status.outcome=Pending", "-o", "name"] = "one\n"
+    desk.answers[
+        "get",
+        "changerequests.kube-countersign.dev",
+        "--field-selector=status.outcome=Pending",
+        "-o",
+        "name",
+    ] = "one\n"
     assert listed(desk, "-o", "name") == "one\n"
 
 
@@ -111,11 +138,16 @@ def test_live_until_ctrl_c(monkeypatch, listed, capsys):
     assert then == " for signatures.\n"
 
 
-REFUSED = KubectlError("refused", "The connection to the server shop:6443 was refused - did you specify the right host or port?")
+REFUSED = KubectlError(
+    "refused",
+    "The connection to the server shop:6443 was refused - did you specify the right host or port?",
+)
 FORBIDDEN = KubectlError("may not", "Error from server (Forbidden): …")
 
 
-def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(monkeypatch, listed, capsys):
+def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(
+    monkeypatch, listed, capsys
+):
     desk, read = Desk(change_request()), Desk.read
     outages = iter([REFUSED, REFUSED, FORBIDDEN, None, *[FORBIDDEN] * 5])
     monkeypatch.setattr("time.sleep", lambda _: setattr(desk, "outage", next(outages)))
@@ -146,9 +178,13 @@ def after(minutes):
 
 
 def test_what_belongs_together_has_one_command(listed):
-    previews = [asked(f"preview-{number}", number, expires_at=after(number * 4)) for number in range(4)]
+    previews = [
+        asked(f"preview-{number}", number, expires_at=after(number * 4)) for number in range(4)
+    ]
     much_later = asked("shop", 0x77, expires_at=after(60))
-    others = asked("crm", 0x88, expires_at=after(1), requester=Requester("kira", "kira", ("kira",), ("alice",)))
+    others = asked(
+        "crm", 0x88, expires_at=after(1), requester=Requester("kira", "kira", ("kira",), ("alice",))
+    )
     shown = listed(Desk(much_later, *previews, others))
     first, command, rest = shown.partition(
         "\nRead these 4, and sign once for all: countersign approve 00000000 00000001 00000002 00000003\n\n"
@@ -161,25 +197,36 @@ def test_what_belongs_together_has_one_command(listed):
 
 def test_one_namespace_is_one_piece_of_work(listed):
     claims = [
-        asked(name, number, expires_at=after(number * 60), target=Target("", "v1", "persistentvolumeclaims", name, "shop", uid=name))
+        asked(
+            name,
+            number,
+            expires_at=after(number * 60),
+            target=Target("", "v1", "persistentvolumeclaims", name, "shop", uid=name),
+        )
         for number, name in enumerate(("data-0", "data-1"))
     ]
     assert "approve 00000000 00000001\n" in listed(Desk(*claims))
 
 
 def test_a_change_of_protection_belongs_to_nothing(listed):
-    setting = Target("kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7")
+    setting = Target(
+        "kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"
+    )
     assert "sign once" not in listed(Desk(asked("shop", 1), asked("default", 2, target=setting)))
 
 
 def test_the_keys_of_forty_people_need_one_signature():
     """Of those who confirm their own changes. A key that signs for others is read alone."""
-    key = "spec.confirmingKeys.yubikey: absent -> SHA256:D9T3DWeVKCd26brA0bfwsI6ywlgW+Yll1hXzDTzxi0c"
+    key = (
+        "spec.confirmingKeys.yubikey: absent -> SHA256:D9T3DWeVKCd26brA0bfwsI6ywlgW+Yll1hXzDTzxi0c"
+    )
     registered = 'spec.usernames: absent -> ["dave@example.com"]'
 
     def fits(*lines, operation="CREATE"):
         target = {"group": "kube-countersign.dev", "resource": "reviewers", "name": "dave"}
-        return fits_a_list({"spec": {"operation": operation, "target": target, "change": {"lines": lines}}})
+        return fits_a_list(
+            {"spec": {"operation": operation, "target": target, "change": {"lines": lines}}}
+        )
 
     assert fits(registered, key)
     assert fits(key, operation="UPDATE")

@@ -15,7 +15,12 @@ KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
 
 def agent(name, *subjects):
     spec = {"sponsors": ["alice"], "subjects": list(subjects)}
-    return {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "AgentIdentity", "metadata": {"name": name}, "spec": spec}
+    return {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "AgentIdentity",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
 
 
 def role(name, verb, group, resource):
@@ -37,7 +42,11 @@ LISTED = [
     role("reader", "get", "", "pods"),
     binding("kiro", "writer", KIRO),
     binding("codex", "reader", CODEX),
-    binding("countersign-operator", "reader", {"kind": "ServiceAccount", "namespace": "guards", "name": "countersign-operator"}),
+    binding(
+        "countersign-operator",
+        "reader",
+        {"kind": "ServiceAccount", "namespace": "guards", "name": "countersign-operator"},
+    ),
 ]
 
 
@@ -83,15 +92,27 @@ def test_scripts_read_the_fields_that_they_know(tmp_path, capsys):
 
 
 def test_the_policy_jail_closes_what_it_closes(tmp_path):
-    assert posture_command([written(tmp_path, {"kind": "FlowSchema", "metadata": {"name": "countersign-jail"}})]) == 0
+    assert (
+        posture_command(
+            [written(tmp_path, {"kind": "FlowSchema", "metadata": {"name": "countersign-jail"}})]
+        )
+        == 0
+    )
 
 
 def test_our_own_namespace_is_the_operators(tmp_path, capsys):
     """Agents write nothing there, so rights on its tokens are no bypass."""
     minting = role("minting", "create", "", "serviceaccounts/token")
     for namespace, opened in (("guards", False), ("shop", True)):
-        bound = binding("codex-mints", "minting", CODEX) | {"kind": "RoleBinding", "metadata": {"name": "mints", "namespace": namespace}}
-        audit = {"kind": "ProtectedEnvironment", "metadata": {"name": "default"}, "spec": {"mode": "Audit"}}
+        bound = binding("codex-mints", "minting", CODEX) | {
+            "kind": "RoleBinding",
+            "metadata": {"name": "mints", "namespace": namespace},
+        }
+        audit = {
+            "kind": "ProtectedEnvironment",
+            "metadata": {"name": "default"},
+            "spec": {"mode": "Audit"},
+        }
         posture_command([written(tmp_path, minting, bound, audit), "--agent", "codex"])
         assert ("CanMintTokens" in capsys.readouterr().out) is opened
 
@@ -101,7 +122,10 @@ def test_our_own_namespace_is_the_operators(tmp_path, capsys):
     [
         (None, "x.json cannot be read: No such file or directory."),
         ("apiVersion: v1\n", "is not JSON"),
-        ('{"items": []}', "It lists no AgentIdentity and no ClusterRole and no ClusterRoleBinding. Write it with: kubectl get "),
+        (
+            '{"items": []}',
+            "It lists no AgentIdentity and no ClusterRole and no ClusterRoleBinding. Write it with: kubectl get ",
+        ),
     ],
 )
 def test_a_wrong_file_is_named_with_the_right_command(tmp_path, capsys, content, said):

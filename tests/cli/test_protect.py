@@ -18,7 +18,11 @@ PAYMENTS = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "payme
 
 
 def reviewer(name, *teams, keys=1):
-    return {"kind": "Reviewer", "metadata": {"name": name}, "spec": {"teams": list(teams), "keys": [{}] * keys}}
+    return {
+        "kind": "Reviewer",
+        "metadata": {"name": name},
+        "spec": {"teams": list(teams), "keys": [{}] * keys},
+    }
 
 
 def test_it_covers_this_namespace_alone(capsys):
@@ -33,7 +37,13 @@ def test_each_namespace_has_an_environment_of_its_own():
     """None has that of the whole cluster: applied by GitOps, it would leave every other namespace
     unprotected.
     """
-    namespaces = ("default", "namespace-default", "namespace-namespace-default", "payments", "namespace-payments")
+    namespaces = (
+        "default",
+        "namespace-default",
+        "namespace-namespace-default",
+        "payments",
+        "namespace-payments",
+    )
     names = {environment(namespace)["metadata"]["name"] for namespace in namespaces}
     assert len(names) == len(namespaces)
     assert "default" not in names
@@ -46,26 +56,47 @@ def test_a_misspelt_namespace_is_not_protected_in_silence():
 
 def test_run_again_it_changes_only_what_is_given():
     old = environment("payments", 1, ["sre"])
-    old["spec"] = dict(sorted({**old["spec"], "mode": "Audit", "approvals": {**old["spec"]["approvals"], "useWithin": "1h"}}.items()))
+    old["spec"] = dict(
+        sorted(
+            {
+                **old["spec"],
+                "mode": "Audit",
+                "approvals": {**old["spec"]["approvals"], "useWithin": "1h"},
+            }.items()
+        )
+    )
     found = live(FakeKubectl(PAYMENTS, old), "payments")
     assert environment("payments", old=found) == old
     changed = environment("payments", 3, old=found)["spec"]
-    assert changed == {**old["spec"], "approvals": {"required": 3, "teams": ["sre"], "useWithin": "1h"}}
+    assert changed == {
+        **old["spec"],
+        "approvals": {"required": 3, "teams": ["sre"], "useWithin": "1h"},
+    }
     assert list(changed) == list(old["spec"]), "or the order would show as a change"
-    assert environment("payments", teams=["dba"], old=found)["spec"]["approvals"]["teams"] == ["dba"]
-    assert environment("payments", protect_from="People", old=found)["spec"] == {**old["spec"], "protectFrom": "People"}
+    assert environment("payments", teams=["dba"], old=found)["spec"]["approvals"]["teams"] == [
+        "dba"
+    ]
+    assert environment("payments", protect_from="People", old=found)["spec"] == {
+        **old["spec"],
+        "protectFrom": "People",
+    }
 
 
 def test_an_environment_for_other_namespaces_is_not_changed():
     other = environment("payments", 1)
     other["spec"]["namespaces"] = {"selector": {"matchLabels": {"tier": "production"}}}
-    with pytest.raises(CountersignError, match=r"kubectl edit protectedenvironments\.kube-countersign\.dev payments"):
+    with pytest.raises(
+        CountersignError,
+        match=r"kubectl edit protectedenvironments\.kube-countersign\.dev payments",
+    ):
         live(FakeKubectl(PAYMENTS, other), "payments")
 
 
 def test_where_people_confirm_one_signature_is_enough_for_others():
     assert environment("shop", confirm=True)["spec"]["approvals"] == {"required": 1}
-    assert environment("shop", confirm=True, old=environment("shop", 3))["spec"]["approvals"] == {"required": 3}
+    assert environment("shop", confirm=True, old=environment("shop", 3))["spec"]["approvals"] == {
+        "required": 3
+    }
 
 
 PEOPLE = (reviewer("bob", "sre"), reviewer("carol", "dba"), reviewer("alice", "sre", keys=0))
@@ -75,7 +106,11 @@ PEOPLE = (reviewer("bob", "sre"), reviewer("carol", "dba"), reviewer("alice", "s
     ("required", "teams", "says"),
     [
         (3, [], r"(?s)3 must sign, and 2 can \(bob, carol\)\..*add reviewer NAME --keys FILE$"),
-        (2, ["sre"], r"(?s)2 must sign, and 1 can \(bob\)\..*add reviewer NAME --keys FILE --team sre$"),
+        (
+            2,
+            ["sre"],
+            r"(?s)2 must sign, and 1 can \(bob\)\..*add reviewer NAME --keys FILE --team sre$",
+        ),
         (1, ["web"], r"1 must sign, and 0 can\."),
     ],
 )
@@ -98,13 +133,34 @@ TIER = {"tier": "production"}
 
 
 def namespace(name, **labels):
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {"kubernetes.io/metadata.name": name, **labels}}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": name, "labels": {"kubernetes.io/metadata.name": name, **labels}},
+    }
 
 
 def test_one_command_protects_production_from_people(capsys):
-    assert main(["protect", "production", "--selector", "tier=production", "--from", "People", "--dry-run=client"]) == 0
+    assert (
+        main(
+            [
+                "protect",
+                "production",
+                "--selector",
+                "tier=production",
+                "--from",
+                "People",
+                "--dry-run=client",
+            ]
+        )
+        == 0
+    )
     made = parse_environment(yaml.safe_load(capsys.readouterr().out))
-    assert (made.meta.name, made.protect_from, made.own_work) == ("production", "People", timedelta(days=1))
+    assert (made.meta.name, made.protect_from, made.own_work) == (
+        "production",
+        "People",
+        timedelta(days=1),
+    )
     assert made.covers("shop", TIER)
     assert not made.covers("production", {"tier": "test"})
 
@@ -119,10 +175,13 @@ def test_it_says_what_a_selector_covers_and_what_it_may_have_forgotten():
     )
     covers, misses = coverage(cluster, environment("production", labels=TIER), TIER)
     assert covers == "Namespaces with tier=production, which this covers: shop, payments"
-    assert "not covered: billing-prod, mail. To cover one: kubectl label namespace NAME tier=production" in misses
-    assert list(coverage(FakeKubectl(namespace("test")), environment("production", labels=TIER), TIER)) == [
-        "Namespaces with tier=production, which this covers: none yet"
-    ]
+    assert (
+        "not covered: billing-prod, mail. To cover one: kubectl label namespace NAME tier=production"
+        in misses
+    )
+    assert list(
+        coverage(FakeKubectl(namespace("test")), environment("production", labels=TIER), TIER)
+    ) == ["Namespaces with tier=production, which this covers: none yet"]
 
 
 def test_a_selector_never_takes_over_another_environment():
@@ -147,7 +206,15 @@ def test_selectors_are_written_as_for_kubectl(selector, labels):
 
 
 @pytest.mark.parametrize(
-    "selector", ["", "tier", "tier!=test", "tier in (production, live)", "tier=production,tier=live", "tier=production,"]
+    "selector",
+    [
+        "",
+        "tier",
+        "tier!=test",
+        "tier in (production, live)",
+        "tier=production,tier=live",
+        "tier=production,",
+    ],
 )
 def test_another_selector_is_refused(selector):
     """An empty one would protect the whole cluster."""
@@ -158,7 +225,12 @@ def test_another_selector_is_refused(selector):
 def test_people_confirm_only_where_they_are_held_back(capsys):
     made = environment("shop", confirm=True)["spec"]
     assert (made["protectFrom"], made["peopleConfirm"]) == ("People", True)
-    assert environment("shop", old={"spec": {**made, "protectFrom": "Everyone"}}, confirm=True)["spec"]["protectFrom"] == "Everyone"
+    assert (
+        environment("shop", old={"spec": {**made, "protectFrom": "Everyone"}}, confirm=True)[
+            "spec"
+        ]["protectFrom"]
+        == "Everyone"
+    )
     with pytest.raises(SystemExit):
         main(["protect", "shop", "--people-confirm", "--from", "Agents"])
     assert "people are not held back" in capsys.readouterr().err

@@ -12,12 +12,25 @@ from countersign.cli.report import Row, case_of, cases_in_log, report_command, r
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import install
 
-KIRO = {"agents": ["kiro"], "user": "system:serviceaccount:agents:kiro", "environments": ["default"], "operation": "DELETE"}
+KIRO = {
+    "agents": ["kiro"],
+    "user": "system:serviceaccount:agents:kiro",
+    "environments": ["default"],
+    "operation": "DELETE",
+}
 
 
 def record(time, reason, request="", **more):
     day = f"2026-11-22T{time}:00.000001Z"
-    return {"time": day, "decision": "Refuse", "reason": reason, "changeRequest": request, "target": {"name": request}, **KIRO, **more}
+    return {
+        "time": day,
+        "decision": "Refuse",
+        "reason": reason,
+        "changeRequest": request,
+        "target": {"name": request},
+        **KIRO,
+        **more,
+    }
 
 
 def signed(time, request, verdict="Approve", reason="Accepted"):
@@ -28,7 +41,10 @@ def change_request(asked, outcome, *signatures):
     return {
         "metadata": {"creationTimestamp": f"2026-11-22T{asked}:00Z"},
         "spec": {"requester": {"agents": ["kiro"], "username": "x"}, "environments": ["default"]},
-        "status": {"outcome": outcome, "approvals": [{"at": f"2026-11-22T{at}:00Z"} for at in signatures]},
+        "status": {
+            "outcome": outcome,
+            "approvals": [{"at": f"2026-11-22T{at}:00Z"} for at in signatures],
+        },
     }
 
 
@@ -69,7 +85,12 @@ def test_from_the_decision_log():
 
 def test_a_change_counts_when_it_was_first_asked_for():
     """The records of replicas are mixed, or come newest first."""
-    log = [record("11:00", "Pending", "old"), record("11:01", "Pending", "new"), record("09:00", "Pending", "old"), signed("09:30", "old")]
+    log = [
+        record("11:00", "Pending", "old"),
+        record("11:01", "Pending", "new"),
+        record("09:00", "Pending", "old"),
+        signed("09:30", "old"),
+    ]
     since = datetime(2026, 11, 22, 10, tzinfo=UTC)
     for records in (log, log[::-1]):
         assert [case.asked.minute for case in cases_in_log(records, since)] == [1]
@@ -89,7 +110,9 @@ def test_a_long_log_takes_little_memory(request_of):
     def log():
         link = Link("webhook-a", "p1")
         for number in range(5000):
-            line, link = link.append(record("10:00", "Pending" if request_of else "NotHeld", request_of.format(number)))
+            line, link = link.append(
+                record("10:00", "Pending" if request_of else "NotHeld", request_of.format(number))
+            )
             yield line
 
     tracemalloc.start()
@@ -109,7 +132,17 @@ def test_a_changed_time_is_said(time):
 def test_audit_mode_counts_a_change_once_and_people_by_their_name():
     alice = {"agents": [], "user": "alice", "environments": ["trial"]}
     log = [record("10:00", "WouldRefuse", **alice), record("10:01", "WouldRefuse", **alice)]
-    expected = Row("alice", "trial", held=0, audit=1, approved=0, rejected=0, median=None, longest=None, uncounted=1)
+    expected = Row(
+        "alice",
+        "trial",
+        held=0,
+        audit=1,
+        approved=0,
+        rejected=0,
+        median=None,
+        longest=None,
+        uncounted=1,
+    )
     assert rows_of(cases_in_log(log)) == [expected]
 
 
@@ -117,7 +150,11 @@ def test_audit_mode_counts_a_change_once_and_people_by_their_name():
     ("losses", "says"),
     [
         (
-            ({"volumes": 0, "loadBalancers": 0}, {"volumes": 2.0, "loadBalancers": 0}, {"volumes": 0}),
+            (
+                {"volumes": 0, "loadBalancers": 0},
+                {"volumes": 2.0, "loadBalancers": 0},
+                {"volumes": 0},
+            ),
             "3 would have been held by trial, 1 of them with 2 volumes",
         ),
         (
@@ -125,7 +162,10 @@ def test_audit_mode_counts_a_change_once_and_people_by_their_name():
             "2 would have been held by trial, 2 of them with 3 volumes, 1 load balancer",
         ),
         (({"volumes": 0},), "1 would have been held by trial, none of them with a volume"),
-        ((None, {}, {"volumes": 1}), "3 would have been held by trial, 1 of them with 1 volume, 2 with unknown losses"),
+        (
+            (None, {}, {"volumes": 1}),
+            "3 would have been held by trial, 1 of them with 1 volume, 2 with unknown losses",
+        ),
     ],
     ids=["some", "all", "none", "older versions, and what is not counted"],
 )
@@ -151,19 +191,29 @@ def test_the_command_looks_back_so_far(tmp_path, capsys):
     log = tmp_path / "log"
     now = datetime.now(UTC)
     times = [f"{now - timedelta(days=days):%Y-%m-%dT%H:%M:%S.5Z}" for days in (1, 8)]
-    log.write_text("".join(json.dumps({**record("10:00", "Pending", time), "time": time}) + "\n" for time in times))
+    log.write_text(
+        "".join(
+            json.dumps({**record("10:00", "Pending", time), "time": time}) + "\n" for time in times
+        )
+    )
     assert report_command(["--log", str(log)]) == 0
     title, row = capsys.readouterr().out.splitlines()
     assert title.split()[:4] == ["REQUESTER", "ENVIRONMENTS", "HELD", "AUDIT"]
     assert row.split() == ["kiro", "default", "1", "0", "0", "0", "-", "-"]
     assert report_command(["--log", str(log), "--since=30d", "-o", "json"]) == 0
     [found] = json.loads(capsys.readouterr().out)
-    assert (found["held"], found["environments"], found["medianSecondsToSign"]) == (2, ["default"], None)
+    assert (found["held"], found["environments"], found["medianSecondsToSign"]) == (
+        2,
+        ["default"],
+        None,
+    )
     assert report_command(["--log", str(log), "--since=1h"]) == 0
     assert capsys.readouterr().out.startswith("Nothing was held since ")
 
 
-@pytest.mark.parametrize(("since", "told"), [((), False), (("--since=30d",), True)], ids=["a week", "a month"])
+@pytest.mark.parametrize(
+    ("since", "told"), [((), False), (("--since=30d",), True)], ids=["a week", "a month"]
+)
 def test_the_cluster_says_how_long_it_keeps_requests(tmp_path, monkeypatch, capsys, since, told):
     """Otherwise a week's numbers pass for a month's."""
     install(tmp_path, monkeypatch, """echo '{"items": []}'""")

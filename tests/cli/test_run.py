@@ -20,11 +20,21 @@ from tests.support.fake_kubectl import CONTEXT, FakeKubectl
 
 IDENTITY = agent_documents("kiro", ["alice@example.com"])[1]
 CONFIG = {
-    "clusters": [{"name": "shop", "cluster": {"server": "https://shop.example.com", "certificate-authority-data": "Q0E="}}],
-    "contexts": [{"name": "mine", "context": {"cluster": "shop", "user": "alice", "namespace": "payments"}}],
+    "clusters": [
+        {
+            "name": "shop",
+            "cluster": {"server": "https://shop.example.com", "certificate-authority-data": "Q0E="},
+        }
+    ],
+    "contexts": [
+        {"name": "mine", "context": {"cluster": "shop", "user": "alice", "namespace": "payments"}}
+    ],
     "users": [{"name": "alice", "user": {"client-key-data": "the-persons-own-key"}}],
 }
-TOKEN = {"kind": "TokenRequest", "status": {"token": "the-agents-token", "expirationTimestamp": "2026-12-21T07:00:00Z"}}
+TOKEN = {
+    "kind": "TokenRequest",
+    "status": {"token": "the-agents-token", "expirationTimestamp": "2026-12-21T07:00:00Z"},
+}
 KUBECTL = """\
 #!/bin/sh
 echo "$@" >> calls
@@ -69,7 +79,12 @@ def home(tmp_path):
     (tmp_path / "kubectl").write_text(KUBECTL)
     (tmp_path / "kubectl").chmod(0o755)
     whoami = {"status": {"userInfo": {"username": "system:serviceaccount:agents:kiro"}}}
-    for name, document in (("identity", IDENTITY), ("config", CONFIG), ("token", TOKEN), ("whoami", whoami)):
+    for name, document in (
+        ("identity", IDENTITY),
+        ("config", CONFIG),
+        ("token", TOKEN),
+        ("whoami", whoami),
+    ):
         (tmp_path / f"{name}.json").write_text(json.dumps(document))
     (tmp_path / "tmp").mkdir()
     return tmp_path
@@ -77,7 +92,13 @@ def home(tmp_path):
 
 def start(home, *arguments, **more):
     inherited = {name: os.environ[name] for name in ("LANG", "PYTHONPATH") if name in os.environ}
-    environment = {**inherited, "PATH": f"{home}:{os.environ['PATH']}", "HOME": str(home), "TMPDIR": str(home / "tmp"), **more}
+    environment = {
+        **inherited,
+        "PATH": f"{home}:{os.environ['PATH']}",
+        "HOME": str(home),
+        "TMPDIR": str(home / "tmp"),
+        **more,
+    }
     return subprocess.Popen(
         [sys.executable, "-m", "countersign", *arguments],
         cwd=home,
@@ -97,8 +118,18 @@ def finish(process):
 
 
 def test_the_child_has_the_agents_credentials_and_none_of_the_persons(home):
-    own = {"SSH_AUTH_SOCK": "/agent", "AWS_PROFILE": "prod", "GH_TOKEN": "mine", "DATABASE_URL": "postgres://me:secret@db/shop"}
-    kept = {"NPM_TOKEN": "kept", "ANTHROPIC_API_KEY": "the agent's", "HTTPS_PROXY": "http://a:b@proxy", "EDITOR": "vi"}
+    own = {
+        "SSH_AUTH_SOCK": "/agent",
+        "AWS_PROFILE": "prod",
+        "GH_TOKEN": "mine",
+        "DATABASE_URL": "postgres://me:secret@db/shop",
+    }
+    kept = {
+        "NPM_TOKEN": "kept",
+        "ANTHROPIC_API_KEY": "the agent's",
+        "HTTPS_PROXY": "http://a:b@proxy",
+        "EDITOR": "vi",
+    }
     arguments = ("run", "--keep", "NPM_TOKEN", "kiro", "--", sys.executable, "-c", LOOK)
     status, out, err = finish(start(home, *arguments, KUBECONFIG="/persons", **own, **kept))
 
@@ -110,7 +141,9 @@ def test_the_child_has_the_agents_credentials_and_none_of_the_persons(home):
     assert "the-persons-own-key" not in json.dumps(seen)
     assert seen["config"]["clusters"] == CONFIG["clusters"]
     context = {"cluster": "shop", "user": "kiro@shop", "namespace": "payments"}
-    assert seen["config"]["contexts"] == [{"name": "mine", "context": context}], "Makefiles and Terraform name it"
+    assert seen["config"]["contexts"] == [{"name": "mine", "context": context}], (
+        "Makefiles and Terraform name it"
+    )
     assert seen["modes"] == ["0o700", "0o600", "0o600"]
     assert list((home / "tmp").iterdir()) == []
     assert "AWS_PROFILE, DATABASE_URL, GH_TOKEN, SSH_AUTH_SOCK" in err
@@ -121,7 +154,9 @@ def test_what_the_child_can_still_reach_is_said_once(home):
     (home / ".kube/config").touch()
     (home / "prod.yaml").touch()
     (home / ".ssh").mkdir()
-    kubeconfigs = os.pathsep.join([str(home / "prod.yaml"), str(home / "gone.yaml"), str(home / ".kube/config")])
+    kubeconfigs = os.pathsep.join(
+        [str(home / "prod.yaml"), str(home / "gone.yaml"), str(home / ".kube/config")]
+    )
     _, _, err = finish(start(home, "run", "kiro", "--", "true", KUBECONFIG=kubeconfigs))
     assert err.count("It can also use another login: ~/.kube/config, ~/prod.yaml.") == 1
     assert err.count("among them ~/.ssh.") == 1
@@ -157,7 +192,9 @@ def test_a_signal_while_kubectl_hangs_ends_it_at_once_and_leaves_no_token(home, 
     os.mkfifo(home / "whoami.json")
     process = start(home, *arguments)
     until = time.monotonic() + 30
-    while "--kubeconfig=" not in ((home / "calls").read_text() if (home / "calls").exists() else ""):
+    while "--kubeconfig=" not in (
+        (home / "calls").read_text() if (home / "calls").exists() else ""
+    ):
         assert time.monotonic() < until, "it did not log in"
         time.sleep(0.02)
     process.terminate()
@@ -180,7 +217,12 @@ def test_no_command_and_no_such_program(home):
     status, _, err = finish(start(home, "run", "kiro"))
     assert (status, "run kiro -- claude" in err) == (2, True)
     status, _, err = finish(start(home, "run", "kiro", "claude", "-p", "two words"))
-    assert (status, err.splitlines()[-1].endswith("before the command: countersign run kiro -- claude -p 'two words'")) == (2, True)
+    assert (
+        status,
+        err.splitlines()[-1].endswith(
+            "before the command: countersign run kiro -- claude -p 'two words'"
+        ),
+    ) == (2, True)
     status, _, err = finish(start(home, "run", "kiro", "--nwe", "--", "true"))
     assert (status, "unrecognized arguments: --nwe" in err) == (2, True)
     status, _, err = finish(start(home, "run", "kiro", "--", "no-such-agent"))
@@ -205,7 +247,9 @@ def cluster(*objects, **answers):
         answers={
             CONTEXT: CONFIG,
             ("config", "view", "--raw"): CONFIG,
-            ("create", "token", "kiro", "--namespace=agents", "--duration=1h"): answers.get("token", TOKEN),
+            ("create", "token", "kiro", "--namespace=agents", "--duration=1h"): answers.get(
+                "token", TOKEN
+            ),
         },
     )
 
@@ -215,7 +259,9 @@ def test_a_closed_terminal_does_not_end_the_renewals(monkeypatch):
     terminal = fake.typing()
 
     def run(_command, _environment, renew, _wait):
-        fake.answers["create", "token", "kiro", "--namespace=agents", "--duration=1h"] = KubectlError("no network")
+        fake.answers["create", "token", "kiro", "--namespace=agents", "--duration=1h"] = (
+            KubectlError("no network")
+        )
         monkeypatch.setattr(terminal, "say", Mock(side_effect=BrokenPipeError))
         assert renew() > 0
         return 0
@@ -226,22 +272,37 @@ def test_a_closed_terminal_does_not_end_the_renewals(monkeypatch):
 
 
 def test_an_agent_that_is_not_there_can_be_made_with_the_line_in_the_error():
-    with pytest.raises(CountersignError, match=r"\nTo make it: countersign run --new kiro -- COMMAND$"):
+    with pytest.raises(
+        CountersignError, match=r"\nTo make it: countersign run --new kiro -- COMMAND$"
+    ):
         run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
 
 
 def test_without_a_temporary_folder_it_says_what_to_do(monkeypatch):
-    monkeypatch.setattr("tempfile.TemporaryDirectory", Mock(side_effect=FileNotFoundError(2, "No usable temporary directory found")))
+    monkeypatch.setattr(
+        "tempfile.TemporaryDirectory",
+        Mock(side_effect=FileNotFoundError(2, "No usable temporary directory found")),
+    )
     with pytest.raises(CountersignError, match=r"No usable .* set TMPDIR"):
         run_agent([cluster(IDENTITY)], "kiro", ["true"], terminal=cluster().typing())
 
 
 def test_a_new_agent_is_shown_and_asked_about_then_made():
     fake = cluster()
-    assert run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True, namespace="shop") == 0
+    assert (
+        run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True, namespace="shop")
+        == 0
+    )
     made = [document for _, document in fake.written]
-    assert made == agent_documents("kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"])
-    for shown in ("kind: ServiceAccount", "- alice@example.com", "name: countersign-agent", "namespace: shop"):
+    assert made == agent_documents(
+        "kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"]
+    )
+    for shown in (
+        "kind: ServiceAccount",
+        "- alice@example.com",
+        "name: countersign-agent",
+        "namespace: shop",
+    ):
         assert shown in fake.shown
 
 
@@ -274,7 +335,9 @@ ASSISTED["metadata"] |= {"uid": "u", "resourceVersion": "1"}
 def marked(home, *groups):
     """The person's context logs in as them, with these groups."""
     (home / "identity.json").write_text(json.dumps(ASSISTED))
-    whoami = {"status": {"userInfo": {"username": "frank@example.com", "groups": ["developers", *groups]}}}
+    whoami = {
+        "status": {"userInfo": {"username": "frank@example.com", "groups": ["developers", *groups]}}
+    }
     (home / "whoami.json").write_text(json.dumps(whoami))
 
 
@@ -293,7 +356,10 @@ def test_a_persons_own_login_starts_no_agent(home):
     marked(home)
     status, _, err = finish(start(home, "run", "assisted", "--", "touch", "started"))
     assert status == 1
-    assert "logs in as frank@example.com, without the mark of the agent 'assisted': Group 'via-agent'" in err
+    assert (
+        "logs in as frank@example.com, without the mark of the agent 'assisted': Group 'via-agent'"
+        in err
+    )
     assert "--context NAME" in err
     assert not (home / "started").exists()
 
@@ -302,27 +368,47 @@ def test_a_marked_login_is_proven_as_the_agent_will_use_it(home):
     """Without the variables that are left out: a cloud's login program may need one."""
     marked(home, "via-agent")
     profile = 'test "$AWS_PROFILE" || { echo no profile >&2; exit 1; };'
-    (home / "kubectl").write_text(KUBECTL.replace('"--kubeconfig="*" auth")', f'"--kubeconfig="*" auth") {profile}'))
+    (home / "kubectl").write_text(
+        KUBECTL.replace('"--kubeconfig="*" auth")', f'"--kubeconfig="*" auth") {profile}')
+    )
     status, _, err = finish(start(home, "run", "assisted", "--", "true", AWS_PROFILE="agent"))
     assert (status, "no profile" in err, "--keep NAME" in err) == (1, True, True)
-    assert finish(start(home, "run", "--keep", "AWS_PROFILE", "assisted", "--", "true", AWS_PROFILE="agent"))[0] == 0
+    assert (
+        finish(
+            start(
+                home, "run", "--keep", "AWS_PROFILE", "assisted", "--", "true", AWS_PROFILE="agent"
+            )
+        )[0]
+        == 0
+    )
 
 
 def test_the_usual_contexts_of_the_same_cluster_have_the_agents_login_too(home):
     """The person chose the context of the agent's login, and their Makefile names another one."""
     marked(home, "via-agent")
     shop = CONFIG["clusters"][0]["cluster"]
-    places = {"shop": shop, "old-name": {**shop, "extensions": [{"name": "minikube"}]}, "prod": {"server": "https://prod"}}
+    places = {
+        "shop": shop,
+        "old-name": {**shop, "extensions": [{"name": "minikube"}]},
+        "prod": {"server": "https://prod"},
+    }
     places["tunnel"] = {**shop, "certificate-authority-data": "another"}
     contexts = {"usual": "shop", "alias": "old-name", "prod": "prod", "tunnel": "tunnel"}
     everything = {
         "clusters": [{"name": name, "cluster": place} for name, place in places.items()],
         "contexts": [
             *CONFIG["contexts"],
-            *({"name": name, "context": {"cluster": place, "user": "frank"}} for name, place in contexts.items()),
+            *(
+                {"name": name, "context": {"cluster": place, "user": "frank"}}
+                for name, place in contexts.items()
+            ),
         ],
     }
-    assert contexts_seen(home, everything) == {"mine": "assisted@shop", "usual": "assisted@shop", "alias": "assisted@shop"}
+    assert contexts_seen(home, everything) == {
+        "mine": "assisted@shop",
+        "usual": "assisted@shop",
+        "alias": "assisted@shop",
+    }
 
 
 def test_behind_teleport_the_login_program_chooses_the_cluster(home):
@@ -334,8 +420,13 @@ def test_behind_teleport_the_login_program_chooses_the_cluster(home):
     chosen = {"mine": "shop", "usual": "shop", "prod": "prod"}
     everything = {
         "clusters": CONFIG["clusters"],
-        "contexts": [{"name": name, "context": {"cluster": "shop", "user": name}} for name in chosen],
-        "users": [{"name": name, "user": {"exec": {"args": ["kube", f"--kube-cluster={place}"]}}} for name, place in chosen.items()],
+        "contexts": [
+            {"name": name, "context": {"cluster": "shop", "user": name}} for name in chosen
+        ],
+        "users": [
+            {"name": name, "user": {"exec": {"args": ["kube", f"--kube-cluster={place}"]}}}
+            for name, place in chosen.items()
+        ],
     }
     assert contexts_seen(home, everything) == {"mine": "assisted@shop", "usual": "assisted@shop"}
 
@@ -343,7 +434,11 @@ def test_behind_teleport_the_login_program_chooses_the_cluster(home):
 def contexts_seen(home, everything):
     """The agent's contexts with their users, if the person's kubeconfig has all this."""
     (home / "all.json").write_text(json.dumps(everything))
-    (home / "kubectl").write_text(KUBECTL.replace("cat config.json", 'if [ "$3" = --minify ]; then cat config.json; else cat all.json; fi'))
+    (home / "kubectl").write_text(
+        KUBECTL.replace(
+            "cat config.json", 'if [ "$3" = --minify ]; then cat config.json; else cat all.json; fi'
+        )
+    )
     status, _, err = finish(start(home, "run", "assisted", "--", sys.executable, "-c", COPY))
     assert status == 0, err
     seen = json.loads((home / "seen.json").read_text())
@@ -356,13 +451,34 @@ def test_several_clusters_keep_their_names(home):
     there["contexts"] = [{"name": "theirs", "context": {"cluster": "web", "user": "alice"}}]
     (home / "theirs.json").write_text(json.dumps(there))
     named = 'case "$1" in --context=theirs) config=theirs.json; shift ;; --context=*) config=config.json; shift ;; esac\n'
-    (home / "kubectl").write_text(KUBECTL.replace('case "$1 $2"', f'{named}case "$1 $2"').replace("cat config.json", "cat $config"))
-    status, _, err = finish(start(home, "run", "--context=mine", "--context=theirs", "kiro", "--", sys.executable, "-c", LOOK))
+    (home / "kubectl").write_text(
+        KUBECTL.replace('case "$1 $2"', f'{named}case "$1 $2"').replace(
+            "cat config.json", "cat $config"
+        )
+    )
+    status, _, err = finish(
+        start(
+            home,
+            "run",
+            "--context=mine",
+            "--context=theirs",
+            "kiro",
+            "--",
+            sys.executable,
+            "-c",
+            LOOK,
+        )
+    )
     assert status == 0, err
     seen = json.loads((home / "seen.json").read_text())["config"]
-    assert [(each["name"], each["context"]["cluster"]) for each in seen["contexts"]] == [("mine", "shop"), ("theirs", "web")]
+    assert [(each["name"], each["context"]["cluster"]) for each in seen["contexts"]] == [
+        ("mine", "shop"),
+        ("theirs", "web"),
+    ]
     assert seen["current-context"] == "mine"
-    assert len({each["user"]["exec"]["args"][-1] for each in seen["users"]}) == 2, "each cluster has a token of its own"
+    assert len({each["user"]["exec"]["args"][-1] for each in seen["users"]}) == 2, (
+        "each cluster has a token of its own"
+    )
     assert err.count("kiro runs as") == 1
 
 
@@ -375,7 +491,8 @@ NO_TOKEN = KubectlError(
 
 def forbidden(verb, resource):
     return KubectlError(
-        "…", f'Error from server (Forbidden): it is forbidden: User "alice@example.com" cannot {verb} resource "{resource}"'
+        "…",
+        f'Error from server (Forbidden): it is forbidden: User "alice@example.com" cannot {verb} resource "{resource}"',
     )
 
 
@@ -383,20 +500,36 @@ def forbidden(verb, resource):
 def test_who_may_not_start_it_learns_what_to_ask_for(lacks):
     fake = cluster(IDENTITY, token=NO_TOKEN)
     if lacks == "the identity":
-        fake.answers["get", "agentidentities.kube-countersign.dev", "kiro"] = forbidden("get", "agentidentities")
+        fake.answers["get", "agentidentities.kube-countersign.dev", "kiro"] = forbidden(
+            "get", "agentidentities"
+        )
     if lacks == "rights to make it":
-        fake.answers["get", "clusterrolebindings.rbac.authorization.k8s.io", "agent-kiro"] = forbidden("get", "clusterrolebindings")
-    with pytest.raises(KubectlError, match=r"(?s)administers the cluster.* add agent kiro --sponsor alice@example\.com$"):
+        fake.answers["get", "clusterrolebindings.rbac.authorization.k8s.io", "agent-kiro"] = (
+            forbidden("get", "clusterrolebindings")
+        )
+    with pytest.raises(
+        KubectlError,
+        match=r"(?s)administers the cluster.* add agent kiro --sponsor alice@example\.com$",
+    ):
         run_agent([fake], "kiro", ["true"], terminal=fake.typing(), new=lacks.startswith("rights"))
 
 
 def test_an_account_of_somebody_elses_is_opened_by_its_name():
     """`add agent` would make one of its own."""
     fake = cluster(
-        {**IDENTITY, "spec": {"sponsors": ["alice"], "subjects": [{"kind": "ServiceAccount", "namespace": "ci", "name": "bot"}]}}
+        {
+            **IDENTITY,
+            "spec": {
+                "sponsors": ["alice"],
+                "subjects": [{"kind": "ServiceAccount", "namespace": "ci", "name": "bot"}],
+            },
+        }
     )
     fake.answers["create", "token", "bot", "--namespace=ci", "--duration=1h"] = NO_TOKEN
-    with pytest.raises(KubectlError, match=r"(?s)--namespace=ci .*--resource-name=bot\n.*--role=run-bot --user=alice@example\.com"):
+    with pytest.raises(
+        KubectlError,
+        match=r"(?s)--namespace=ci .*--resource-name=bot\n.*--role=run-bot --user=alice@example\.com",
+    ):
         run_agent([fake], "kiro", ["true"], terminal=fake.typing())
 
 
@@ -434,10 +567,19 @@ def reviewer(name, *usernames):
 
 @pytest.mark.parametrize(
     ("sponsor", "is_told"),
-    [("alice@example.com", False), ("Alice@Example.com", False), ("alice", False), ("alice@corp", False), ("bob", True)],
+    [
+        ("alice@example.com", False),
+        ("Alice@Example.com", False),
+        ("alice", False),
+        ("alice@corp", False),
+        ("bob", True),
+    ],
 )
 def test_who_starts_somebody_elses_agent_is_told(sponsor, is_told):
-    people = (reviewer("alice", "alice@example.com", "alice@corp"), reviewer("bob", "bob@example.com"))
+    people = (
+        reviewer("alice", "alice@example.com", "alice@corp"),
+        reviewer("bob", "bob@example.com"),
+    )
     fake = cluster(agent_documents("kiro", [sponsor])[1], *people)
     assert run_agent([fake], "kiro", ["true"], terminal=fake.typing()) == 0
     assert (f"Its sponsor is {sponsor}, not you" in fake.shown) == is_told

@@ -21,12 +21,28 @@ CONFIGURATION = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigur
 IDENTITY = f"/apis/kube-countersign.dev/v1alpha1/agentidentities/{NAME}"
 NAMESPACE = f"/api/v1/namespaces/{NAME}"
 ACCOUNT = f"/api/v1/namespaces/countersign/serviceaccounts/{AGENT_ACCOUNT}"
-HELD = Attempt(403, 'admission webhook "agents-0.kube-countersign.dev" denied the request: DRY RUN: …')
-UNDECIDED = Attempt(500, 'admission webhook "agents-0.kube-countersign.dev" denied the request: COUNTERSIGN COULD NOT DECIDE, …')
-RECORDED = Attempt(200, "", ('299 - "countersign: recognised as agent x, run by y (would be refused: an environment is in Audit mode)"',))
+HELD = Attempt(
+    403, 'admission webhook "agents-0.kube-countersign.dev" denied the request: DRY RUN: …'
+)
+UNDECIDED = Attempt(
+    500,
+    'admission webhook "agents-0.kube-countersign.dev" denied the request: COUNTERSIGN COULD NOT DECIDE, …',
+)
+RECORDED = Attempt(
+    200,
+    "",
+    (
+        '299 - "countersign: recognised as agent x, run by y (would be refused: an environment is in Audit mode)"',
+    ),
+)
 PASSED = Attempt(200, "")
-FORBIDDEN = Attempt(403, 'namespaces "countersign-selftest" is forbidden: User "x" cannot delete resource "namespaces"')
-UNANSWERED = Attempt(500, 'failed calling webhook "agents-0.kube-countersign.dev": connection refused')
+FORBIDDEN = Attempt(
+    403,
+    'namespaces "countersign-selftest" is forbidden: User "x" cannot delete resource "namespaces"',
+)
+UNANSWERED = Attempt(
+    500, 'failed calling webhook "agents-0.kube-countersign.dev": connection refused'
+)
 POLICY = Attempt(403, "namespaces is forbidden: ValidatingAdmissionPolicy 'x' denied request: no")
 
 
@@ -86,7 +102,9 @@ async def test_held_back_is_in_force():
     token, path, there = agent.seen[0]
     assert (token, path) == ("the-agents", NAMESPACE)
     assert ACCOUNT in there
-    assert there[IDENTITY]["spec"]["subjects"] == [{"kind": "ServiceAccount", "namespace": "countersign", "name": AGENT_ACCOUNT}]
+    assert there[IDENTITY]["spec"]["subjects"] == [
+        {"kind": "ServiceAccount", "namespace": "countersign", "name": AGENT_ACCOUNT}
+    ]
     assert not {NAMESPACE, IDENTITY, ACCOUNT} & api.objects.keys(), "thrown away"
 
 
@@ -96,7 +114,10 @@ async def test_held_back_is_in_force():
         (PASSED, "NOT IN FORCE: an agent's deletion is let through. The operator has not"),
         (UNDECIDED, "FAILS CLOSED: deletions are refused, but only because Countersign failed"),
         (UNANSWERED, "FAILS CLOSED: deletions are refused, but only because no webhook answers"),
-        (FORBIDDEN, "NOT TESTED: the agent countersign-selftest was refused before Countersign was asked"),
+        (
+            FORBIDDEN,
+            "NOT TESTED: the agent countersign-selftest was refused before Countersign was asked",
+        ),
         (POLICY, "NOT TESTED: the API server answered 403"),
         (Attempt(0, "nothing (TimeoutError())"), "NOT TESTED: the API server answered 0 nothing"),
     ],
@@ -132,10 +153,19 @@ async def test_without_the_default_environment():
 
 
 async def test_the_namespace_is_one_that_default_covers():
-    chosen = {"matchLabels": {"tier": "prod"}, "matchExpressions": [{"key": "team", "operator": "In", "values": ["a", "b"]}]}
-    verdict, _, agent = await run(HELD, objects={DEFAULT: environment(namespaces={"selector": chosen})})
+    chosen = {
+        "matchLabels": {"tier": "prod"},
+        "matchExpressions": [{"key": "team", "operator": "In", "values": ["a", "b"]}],
+    }
+    verdict, _, agent = await run(
+        HELD, objects={DEFAULT: environment(namespaces={"selector": chosen})}
+    )
     assert verdict.passed
-    assert agent.seen[0][2][NAMESPACE]["metadata"]["labels"] == {"tier": "prod", "team": "a", "kubernetes.io/metadata.name": NAME}
+    assert agent.seen[0][2][NAMESPACE]["metadata"]["labels"] == {
+        "tier": "prod",
+        "team": "a",
+        "kubernetes.io/metadata.name": NAME,
+    }
 
 
 @pytest.mark.parametrize("namespaces", [
@@ -167,7 +197,10 @@ async def test_what_cannot_be_thrown_away_is_told():
     api.failing["DELETE", NAMESPACE] = ApiError(403, "WAITING FOR HUMAN SIGNATURES")
     verdict = await SelfTest(api, Agent(api, [HELD]), Stepping(), "countersign").run()
     assert verdict.passed
-    assert verdict.lines[1] == f"The Namespace {NAME} is left, for the next run: WAITING FOR HUMAN SIGNATURES"
+    assert (
+        verdict.lines[1]
+        == f"The Namespace {NAME} is left, for the next run: WAITING FOR HUMAN SIGNATURES"
+    )
     assert IDENTITY not in api.objects
 
 
@@ -177,14 +210,18 @@ async def test_a_webhook_that_does_not_answer_holds_back_the_preparation_too():
     agent = Agent(api, [HELD])
     verdict = await SelfTest(api, agent, Stepping(), "countersign", within=5).run()
     assert not verdict.passed
-    assert verdict.lines[0].startswith("FAILS CLOSED: deletions are refused, but only because no webhook answers")
+    assert verdict.lines[0].startswith(
+        "FAILS CLOSED: deletions are refused, but only because no webhook answers"
+    )
     assert not agent.seen
     assert NAMESPACE not in api.objects
 
 
 async def test_half_made_is_cleared_up_too():
     api = api_with((DEFAULT, environment()))
-    api.failing["POST", IDENTITY.rpartition("/")[0]] = ApiError(403, "agents never create identities")
+    api.failing["POST", IDENTITY.rpartition("/")[0]] = ApiError(
+        403, "agents never create identities"
+    )
     with pytest.raises(ApiError, match="agents never"):
         await SelfTest(api, Agent(api, [HELD]), Stepping(), "countersign").run()
     assert NAMESPACE not in api.objects
@@ -202,4 +239,7 @@ def test_no_word_of_the_requesters_makes_it_held():
     """Only the API server writes `denied the request` with the name of a webhook of ours; RBAC
     repeats names that one may choose.
     """
-    assert Attempt(403, 'admission webhook "x.example.com" denied the request: no').outcome is not AttemptOutcome.HELD
+    assert (
+        Attempt(403, 'admission webhook "x.example.com" denied the request: no').outcome
+        is not AttemptOutcome.HELD
+    )

@@ -29,7 +29,9 @@ def test_all_that_a_reviewer_needs():
         },
     )
     desk.set_status("delete-namespace-old-00000001", outcome="Rejected")
-    desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {REASON: "the environment is stale"}
+    desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {
+        REASON: "the environment is stale"
+    }
     show(desk, desk.printing(), [PAYMENTS], NOW)
     facts, _, statement = desk.shown.partition("\n\n")
     assert facts.splitlines() == [
@@ -84,7 +86,11 @@ def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
     before = {"metadata": {"labels": {"tier": "prod"}}}
     after = {"metadata": {"labels": {f"a{number:02}": "tidy" for number in range(20)}}}
     change = Change(f"sha256:{'1' * 64}", f"sha256:{'2' * 64}", change_lines(before, after))
-    desk = Desk(change_request(operation="UPDATE", environments=("payments-prod",), change=change, losses=Losses()))
+    desk = Desk(
+        change_request(
+            operation="UPDATE", environments=("payments-prod",), change=change, losses=Losses()
+        )
+    )
     show(desk, desk.printing(), ["payments"], NOW)
     facts = desk.shown.partition("\n\n")[0]
     assert "tier" not in facts
@@ -95,7 +101,12 @@ def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
 
 
 @pytest.mark.parametrize(
-    "reason", ["ok\nLost for good   nothing", "ok \x1b[2K\rLost for good   nothing", f"ok {'世' * 60} Lost for good nothing"]
+    "reason",
+    [
+        "ok\nLost for good   nothing",
+        "ok \x1b[2K\rLost for good   nothing",
+        f"ok {'世' * 60} Lost for good nothing",
+    ],
 )
 def test_a_reason_cannot_pass_for_a_fact(reason, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
@@ -105,4 +116,6 @@ def test_a_reason_cannot_pass_for_a_fact(reason, monkeypatch):
     facts = desk.shown.partition("\n\n")[0]
     [lost] = [line for line in facts.splitlines() if "Lost for good" in line[:20]]
     assert "2 volumes" in lost
-    assert all(len(line) - line.count("\x1b") * 4 + line.count("世") <= 60 for line in facts.splitlines())
+    assert all(
+        len(line) - line.count("\x1b") * 4 + line.count("世") <= 60 for line in facts.splitlines()
+    )

@@ -29,7 +29,9 @@ def cluster(monkeypatch):
 def test_it_lists_what_can_come_back(cluster):
     cluster.keep()
     cluster.keep("alive", is_made=False)
-    cluster.objects["configmaps", HOME, cluster.keep("back", claims=0)]["metadata"]["annotations"][UNDONE] = render_time(NOW)
+    cluster.objects["configmaps", HOME, cluster.keep("back", claims=0)]["metadata"]["annotations"][
+        UNDONE
+    ] = render_time(NOW)
     show_kept(cluster, cluster.typing(), LATER)
     assert cluster.shown.splitlines()[:3] == [
         "NAME       KEPT               DELETED   BY                                  SIGNED BY   TIME LEFT",
@@ -42,8 +44,14 @@ def test_each_name_in_the_list_brings_back_its_own_row(cluster):
     """`undo payments` takes the newest deletion, also one that is undone already."""
     first, second, undone = (cluster.keep(number=number, claims=0) for number in (1, 2, 3))
     show_kept(cluster, cluster.typing(), LATER)
-    assert [line.split()[0] for line in cluster.shown.splitlines()[1:4]] == ["payments", second, first]
-    cluster.objects["configmaps", HOME, undone]["metadata"]["annotations"][UNDONE] = render_time(NOW)
+    assert [line.split()[0] for line in cluster.shown.splitlines()[1:4]] == [
+        "payments",
+        second,
+        first,
+    ]
+    cluster.objects["configmaps", HOME, undone]["metadata"]["annotations"][UNDONE] = render_time(
+        NOW
+    )
     show_kept(cluster, cluster.typing(), LATER)
     assert [line.split()[0] for line in cluster.shown.splitlines()[7:9]] == [second, first]
 
@@ -74,7 +82,9 @@ def test_many_claims_are_read_at_once(cluster, monkeypatch):
     """For names, kubectl needs a fifth of a second each, and the command looks many times."""
     cluster.keep(claims=40)
     asked, ask = list[int](), cluster.text
-    monkeypatch.setattr(cluster, "text", lambda *arguments: asked.append(len(arguments)) or ask(*arguments))
+    monkeypatch.setattr(
+        cluster, "text", lambda *arguments: asked.append(len(arguments)) or ask(*arguments)
+    )
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
     assert len(cluster.bound()) == 40
     assert max(asked) < 20
@@ -100,7 +110,9 @@ def test_no_data_for_a_namespace_that_somebody_else_has_made_since(cluster, by):
     with pytest.raises(NoTerminalError, match="In scripts, add --into-existing"):
         undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True)
     assert cluster.written == []
-    assert undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True, into_existing=True) == 0
+    assert (
+        undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True, into_existing=True) == 0
+    )
     assert cluster.bound() == OLD
 
 
@@ -145,18 +157,40 @@ def test_what_exists_is_left_as_it_is(cluster):
 @pytest.mark.parametrize("is_waiting", [False, True])
 def test_a_claim_comes_back_into_its_namespace(cluster, is_waiting):
     """Also one of that name without a volume, which a StatefulSet has made since."""
-    claim = {"group": "", "resource": "persistentvolumeclaims", "namespace": "payments", "name": "data-0", "uid": "uid-payments-1-0"}
+    claim = {
+        "group": "",
+        "resource": "persistentvolumeclaims",
+        "namespace": "payments",
+        "name": "data-0",
+        "uid": "uid-payments-1-0",
+    }
     cluster.keep(claims=1, target=claim)
     cluster.namespace("payments", created=render_time(NOW - HOUR))
     if is_waiting:
-        cluster.put(manifest("PersistentVolumeClaim", "data-0", "payments", storageClassName="fast"))
+        cluster.put(
+            manifest("PersistentVolumeClaim", "data-0", "payments", storageClassName="fast")
+        )
     assert undo(cluster, cluster.typing("y"), "payments/data-0", LATER) == 0
     assert cluster.bound() == {"data-0": OLD["data-0"]}
 
 
 def test_an_owner_with_claims_in_several_namespaces(cluster):
-    owner = {"group": "kubeflow.org", "resource": "profiles", "namespace": "", "name": "team", "uid": "1"}
-    volumes = [{"name": f"pv-{name}-1-0", "claim": f"{name}/data-0", "size": "50Gi", "uid": f"uid-{name}-1-0"} for name in ("one", "two")]
+    owner = {
+        "group": "kubeflow.org",
+        "resource": "profiles",
+        "namespace": "",
+        "name": "team",
+        "uid": "1",
+    }
+    volumes = [
+        {
+            "name": f"pv-{name}-1-0",
+            "claim": f"{name}/data-0",
+            "size": "50Gi",
+            "uid": f"uid-{name}-1-0",
+        }
+        for name in ("one", "two")
+    ]
     record = cluster.keep("one", claims=1, target=owner, volumes=volumes)
     assert undo(cluster, cluster.typing("y"), "team", LATER) == 0
     uids = [each["metadata"]["uid"] for each in cluster.named("namespaces").values()]
@@ -166,10 +200,21 @@ def test_an_owner_with_claims_in_several_namespaces(cluster):
 
 def test_a_claim_that_fails_in_one_of_several_namespaces_is_told(cluster, monkeypatch):
     """Another namespace has a claim of the same name."""
-    owner = {"group": "kubeflow.org", "resource": "profiles", "namespace": "", "name": "team", "uid": "1"}
+    owner = {
+        "group": "kubeflow.org",
+        "resource": "profiles",
+        "namespace": "",
+        "name": "team",
+        "uid": "1",
+    }
     record = cluster.objects["configmaps", HOME, cluster.keep("one", claims=0, target=owner)]
-    claims = [manifest("PersistentVolumeClaim", "data", name, storageClassName="fast") for name in ("one", "two")]
-    record["binaryData"]["objects.json.gz"] = base64.b64encode(gzip.compress(json.dumps(claims).encode())).decode()
+    claims = [
+        manifest("PersistentVolumeClaim", "data", name, storageClassName="fast")
+        for name in ("one", "two")
+    ]
+    record["binaryData"]["objects.json.gz"] = base64.b64encode(
+        gzip.compress(json.dumps(claims).encode())
+    ).decode()
     write = cluster.write
 
     def refusing(verb, document, *arguments):
@@ -187,10 +232,15 @@ def test_a_volume_that_somebody_has_deleted_is_told(cluster):
     del cluster.objects["persistentvolumes", "", OLD["data-0"]]
     cluster.act = lambda: None
     cluster.objects["persistentvolumes", "", OLD["data-1"]]["spec"]["claimRef"].pop("uid")
-    with pytest.raises(CountersignError, match="Gave up after two minutes of waiting until all claims have their old volumes"):
+    with pytest.raises(
+        CountersignError,
+        match="Gave up after two minutes of waiting until all claims have their old volumes",
+    ):
         undo(cluster, cluster.typing(), "payments", LATER, yes=True)
     assert "payments/data-0. Its volume is gone, and its data with it." in cluster.shown
-    assert list(cluster.named("persistentvolumeclaims")) == ["data-1"], "one without its volume would start empty"
+    assert list(cluster.named("persistentvolumeclaims")) == ["data-1"], (
+        "one without its volume would start empty"
+    )
 
 
 def test_what_exists_is_tried_only_once(cluster):
@@ -212,7 +262,9 @@ def test_who_may_not_read_workloads_hears_what_they_could_not_create(cluster):
 
 def test_what_could_not_be_created_is_told_with_its_reason(cluster):
     cluster.keep()
-    cluster.refused["api"] = KubectlError("The image is not signed.", "Error from server (Forbidden): …")
+    cluster.refused["api"] = KubectlError(
+        "The image is not signed.", "Error from server (Forbidden): …"
+    )
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
     assert "Not back: deployments.apps payments/api. The image is not signed." in cluster.shown
     assert "Mend the causes, then run the same line again." in cluster.shown
@@ -222,7 +274,9 @@ def test_what_could_not_be_created_is_told_with_its_reason(cluster):
 def test_what_came_back_already(cluster):
     record = cluster.keep()
     undo(cluster, cluster.typing("y"), "payments", LATER)
-    cluster.objects["configmaps", HOME, record]["metadata"]["annotations"][UNDONE] = render_time(LATER)
+    cluster.objects["configmaps", HOME, record]["metadata"]["annotations"][UNDONE] = render_time(
+        LATER
+    )
     del cluster.objects["deployments", "payments", "api"]
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
     assert "api" in cluster.named("deployments")
@@ -236,7 +290,9 @@ def test_what_came_back_already(cluster):
 
 def test_a_deletion_that_nobody_has_made(cluster):
     cluster.keep(is_made=False)
-    with pytest.raises(CountersignError, match="Nothing was deleted: namespace payments is still there"):
+    with pytest.raises(
+        CountersignError, match="Nothing was deleted: namespace payments is still there"
+    ):
         undo(cluster, cluster.typing(), "payments", LATER)
     with pytest.raises(CountersignError, match="No data of 'shop' is kept"):
         undo(cluster, cluster.typing(), "shop", LATER)
@@ -244,7 +300,9 @@ def test_a_deletion_that_nobody_has_made(cluster):
 
 def claim(cluster, number, **metadata):
     """One that the deletion has not reached yet, with its old volume."""
-    there = manifest("PersistentVolumeClaim", f"data-{number}", "payments", volumeName=OLD[f"data-{number}"])
+    there = manifest(
+        "PersistentVolumeClaim", f"data-{number}", "payments", volumeName=OLD[f"data-{number}"]
+    )
     there["metadata"] |= {"uid": f"uid-payments-1-{number}", **metadata}
     cluster.put(there | {"status": {"phase": "Bound"}})
 
@@ -262,7 +320,13 @@ def test_a_claim_that_went_alone_comes_back_into_the_namespace_that_stayed(clust
         undo(cluster, cluster.typing(), "payments", LATER)
 
 
-SET = {"group": "apps", "resource": "statefulsets", "namespace": "payments", "name": "db", "uid": "uid-db"}
+SET = {
+    "group": "apps",
+    "resource": "statefulsets",
+    "namespace": "payments",
+    "name": "db",
+    "uid": "uid-db",
+}
 
 
 def test_an_owner_whose_claims_stayed_comes_back(cluster):
@@ -273,7 +337,9 @@ def test_an_owner_whose_claims_stayed_comes_back(cluster):
     assert cluster.bound() == {"data-0": OLD["data-0"]}
 
 
-@pytest.mark.parametrize("metadata", [{"deletionTimestamp": render_time(NOW)}, {"ownerReferences": [{"uid": "uid-db"}]}])
+@pytest.mark.parametrize(
+    "metadata", [{"deletionTimestamp": render_time(NOW)}, {"ownerReferences": [{"uid": "uid-db"}]}]
+)
 def test_claims_that_go_after_their_owner_are_waited_for(cluster, monkeypatch, metadata):
     cluster.keep(claims=1, target=SET)
     cluster.namespace("payments", created=render_time(NOW - HOUR))
@@ -281,7 +347,14 @@ def test_claims_that_go_after_their_owner_are_waited_for(cluster, monkeypatch, m
     act = cluster.act
 
     def collect():
-        if text(cluster.objects.get(("persistentvolumeclaims", "payments", "data-0"), {}), "metadata", "uid") == "uid-payments-1-0":
+        if (
+            text(
+                cluster.objects.get(("persistentvolumeclaims", "payments", "data-0"), {}),
+                "metadata",
+                "uid",
+            )
+            == "uid-payments-1-0"
+        ):
             del cluster.objects["persistentvolumeclaims", "payments", "data-0"]
         act()
 
@@ -295,13 +368,18 @@ def test_of_several_the_newest_comes_back(cluster):
     cluster.keep(number=2)
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
     assert cluster.bound() == {"data-0": "pv-payments-2-0", "data-1": "pv-payments-2-1"}
-    assert f"2 deletions of payments are kept. This is the newest. Use these names for the older ones: {older}" in cluster.shown
+    assert (
+        f"2 deletions of payments are kept. This is the newest. Use these names for the older ones: {older}"
+        in cluster.shown
+    )
 
 
 def test_who_waits_sees_for_what(cluster):
     cluster.keep()
     cluster.operator_works = False
-    with pytest.raises(CountersignError, match=f"Check that the operator runs.* kubectl -n {HOME} get pods"):
+    with pytest.raises(
+        CountersignError, match=f"Check that the operator runs.* kubectl -n {HOME} get pods"
+    ):
         undo(cluster, cluster.typing("y"), "payments", LATER)
     assert "Waiting until the operator has freed the volumes ..." in cluster.shown
     cluster.operator_works = True
@@ -315,7 +393,11 @@ RBAC = 'Error from server (Forbidden): configmaps "x" is forbidden: User "alice"
 @pytest.mark.parametrize(
     ("username", "answer", "told"),
     [
-        ("eve", POLICY, "Agents cannot do this. Ask the person you work for to run: countersign undo payments"),
+        (
+            "eve",
+            POLICY,
+            "Agents cannot do this. Ask the person you work for to run: countersign undo payments",
+        ),
         ("system:serviceaccount:agents:kiro", RBAC, "Agents cannot do this. Ask the person"),
         ("alice", RBAC, f"{RBAC}\nThis runs with your own login, which lacks that right."),
     ],

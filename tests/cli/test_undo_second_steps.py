@@ -9,12 +9,28 @@ from countersign.kube.times import render_time
 from tests.cli.keeping import LATER, KeepingCluster, manifest, undo
 from tests.support.objects import HOUR, NOW
 
-CLAIM = {"group": "", "resource": "persistentvolumeclaims", "namespace": "payments", "name": "data-db-0", "uid": "uid-payments-1-0"}
-MOUNT = {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]}}
+CLAIM = {
+    "group": "",
+    "resource": "persistentvolumeclaims",
+    "namespace": "payments",
+    "name": "data-db-0",
+    "uid": "uid-payments-1-0",
+}
+MOUNT = {
+    "spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]}
+}
 USERS = {
-    "statefulsets": manifest("StatefulSet", "db", "payments", "apps/v1", volumeClaimTemplates=[{"metadata": {"name": "data"}}]),
+    "statefulsets": manifest(
+        "StatefulSet",
+        "db",
+        "payments",
+        "apps/v1",
+        volumeClaimTemplates=[{"metadata": {"name": "data"}}],
+    ),
     "deployments": manifest("Deployment", "db", "payments", "apps/v1", template=MOUNT),
-    "cronjobs": manifest("CronJob", "db", "payments", "batch/v1", jobTemplate={"spec": {"template": MOUNT}}),
+    "cronjobs": manifest(
+        "CronJob", "db", "payments", "batch/v1", jobTemplate={"spec": {"template": MOUNT}}
+    ),
     "clusters": manifest("Cluster", "db", "payments", "postgresql.cnpg.io/v1", instances=1),
 }
 
@@ -25,7 +41,13 @@ def cluster(monkeypatch):
 
 
 def keep_alone(cluster, plural):
-    target = {**CLAIM, "group": USERS[plural]["apiVersion"].partition("/")[0], "resource": plural, "name": "db", "uid": "db"}
+    target = {
+        **CLAIM,
+        "group": USERS[plural]["apiVersion"].partition("/")[0],
+        "resource": plural,
+        "name": "db",
+        "uid": "db",
+    }
     cluster.keep(claims=0, number=2, target=target, copies=[USERS[plural]])
 
 
@@ -38,14 +60,19 @@ def test_kept_claims_come_first_or_it_is_not_started(cluster, plural, taken):
     if taken:
         cluster.put(manifest("PersistentVolumeClaim", "data-db-0", "payments", volumeName="empty"))
     assert undo(cluster, cluster.typing("y"), "payments/db", LATER) == int(taken)
-    assert [each["kind"] for _, each in cluster.written] == ([] if taken else ["PersistentVolumeClaim", USERS[plural]["kind"]])
+    assert [each["kind"] for _, each in cluster.written] == (
+        [] if taken else ["PersistentVolumeClaim", USERS[plural]["kind"]]
+    )
 
 
 def test_a_set_whose_volume_is_gone_is_not_started(cluster):
     cluster.keep(stem="data-db", copies=[USERS["statefulsets"]])
     del cluster.objects["persistentvolumes", "", "pv-payments-1-0"]
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert (list(cluster.named("statefulsets")), list(cluster.named("deployments"))) == ([], ["api"])
+    assert (list(cluster.named("statefulsets")), list(cluster.named("deployments"))) == (
+        [],
+        ["api"],
+    )
     assert "Not back: statefulsets.apps payments/db. It is not started" in cluster.shown
 
 
@@ -62,5 +89,8 @@ def test_the_signature_for_the_namespace_around_it_ends_too(cluster):
     around, other = cluster.keep(claims=0, is_made=False), cluster.keep("shop", is_made=False)
     keep_alone(cluster, "deployments")
     assert undo(cluster, cluster.typing("y"), "payments/db", LATER) == 0
-    notes = {name: list(each["metadata"]["annotations"]) for name, each in cluster.named("configmaps").items()}
+    notes = {
+        name: list(each["metadata"]["annotations"])
+        for name, each in cluster.named("configmaps").items()
+    }
     assert (notes[around], notes[other]) == (["kube-countersign.dev/revoked"], [])

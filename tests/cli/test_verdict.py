@@ -37,7 +37,15 @@ def home(tmp_path, monkeypatch):
 
 
 def approve(desk, *typed, names=("payments",), terminal=None, **more):
-    return sign_all(ReviewerVerdict.APPROVE, names, desk, terminal or desk.typing(*typed), NOW, patience=0, **more)
+    return sign_all(
+        ReviewerVerdict.APPROVE,
+        names,
+        desk,
+        terminal or desk.typing(*typed),
+        NOW,
+        patience=0,
+        **more,
+    )
 
 
 def refusal(capsys, desk, *typed, names=("payments",)):
@@ -64,7 +72,9 @@ def test_what_loses_nothing_takes_a_yes(typed, status):
 
 
 def test_a_definition_takes_its_objects_along_uncounted():
-    target = Target("apiextensions.k8s.io", "v1", "customresourcedefinitions", "databases.example.com", uid="1")
+    target = Target(
+        "apiextensions.k8s.io", "v1", "customresourcedefinitions", "databases.example.com", uid="1"
+    )
     desk = Desk(change_request(losses=Losses(), target=target))
     assert approve(desk, "y") == 1
     assert approve(desk, "databases.example.com") == 0
@@ -87,7 +97,12 @@ sys.exit(status)
 
 def converse_about_payments(home, *answers):
     """The whole program at a real terminal; only kubectl is a fake."""
-    return converse([sys.executable, "-c", _PROGRAM], answers, folder=ROOT, env={"PATH": os.environ["PATH"], "HOME": str(home)})
+    return converse(
+        [sys.executable, "-c", _PROGRAM],
+        answers,
+        folder=ROOT,
+        env={"PATH": os.environ["PATH"], "HOME": str(home)},
+    )
 
 
 def test_ctrl_c_leaves_nothing_behind(home):
@@ -99,8 +114,14 @@ def test_ctrl_c_leaves_nothing_behind(home):
 
 @pytest.mark.parametrize(("passphrase", "code", "approvals"), [("secret", 0, 1), ("wrong", 1, 0)])
 def test_ssh_keygen_asks_for_the_passphrase(home, passphrase, code, approvals):
-    subprocess.run(["ssh-keygen", "-q", "-p", "-N", "secret", "-f", home / ".ssh/id_bob"], check=True, stdout=subprocess.DEVNULL)
-    ran = converse_about_payments(home, ("type the name of the target: ", "payments"), ("Enter passphrase", passphrase))
+    subprocess.run(
+        ["ssh-keygen", "-q", "-p", "-N", "secret", "-f", home / ".ssh/id_bob"],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
+    ran = converse_about_payments(
+        home, ("type the name of the target: ", "payments"), ("Enter passphrase", passphrase)
+    )
     assert ran.code == code, ran.text
     assert ("ssh-keygen did not sign, so nothing was sent" in ran.text) == (code == 1)
     assert f"Approvals: {approvals}" in ran.text
@@ -114,7 +135,14 @@ def test_nobody_approves_without_a_terminal():
 
 
 def test_a_claim_is_named_as_it_is_shown_or_by_its_name():
-    claim = Target("", "v1", "persistentvolumeclaims", "data", "payments", "6b1f0000-0000-4000-8000-000000000002")
+    claim = Target(
+        "",
+        "v1",
+        "persistentvolumeclaims",
+        "data",
+        "payments",
+        "6b1f0000-0000-4000-8000-000000000002",
+    )
     for typed, status in (("payments/data", 0), ("data", 0), ("payments", 1)):
         assert approve(Desk(change_request(target=claim)), typed) == status
 
@@ -123,7 +151,10 @@ def test_who_is_missing_gets_a_line():
     desk = Desk(change_request(required=2))
     assert approve(desk, "payments") == 0
     assert "1 of 2 so far" in desk.shown
-    assert f"Who else can sign: carol. Send them this line:\n  countersign approve {PAYMENTS}\n" in desk.shown
+    assert (
+        f"Who else can sign: carol. Send them this line:\n  countersign approve {PAYMENTS}\n"
+        in desk.shown
+    )
 
 
 def test_signed_already():
@@ -137,14 +168,19 @@ def test_signed_already():
 
 def test_others_have_signed_meanwhile():
     desk = Desk(change_request())
-    desk.set_status(PAYMENTS, outcome="Approved", message="carol signed.", approvals=[{"reviewer": "carol"}])
+    desk.set_status(
+        PAYMENTS, outcome="Approved", message="carol signed.", approvals=[{"reviewer": "carol"}]
+    )
     assert approve(desk) == 0
     assert "does not need your signature any more. carol signed." in desk.shown
 
 
 @pytest.mark.parametrize("verdict", [ReviewerVerdict.APPROVE, ReviewerVerdict.REJECT])
 def test_what_cannot_be_signed_leaves_the_others_their_turn(capsys, verdict):
-    desk = Desk(asked("vault", 0x7B01D4AA, requester=Requester("kira", "kira", ("kira",), ("bob",))), change_request())
+    desk = Desk(
+        asked("vault", 0x7B01D4AA, requester=Requester("kira", "kira", ("kira",), ("bob",))),
+        change_request(),
+    )
     names = ("gone", "vault", "payments")
     assert sign_all(verdict, names, desk, desk.typing("payments"), NOW, patience=0) == 1
     assert [each["spec"]["changeRequest"] for _, each in desk.written] == [PAYMENTS]
@@ -156,20 +192,31 @@ def test_what_cannot_be_signed_leaves_the_others_their_turn(capsys, verdict):
 def test_a_part_of_several_names(capsys):
     other = asked("payments-v2", 0x7B01D4AA)
     told = refusal(capsys, Desk(change_request(), other))
-    assert told == f"error: 'payments' is a part of several names. Which one?\n  {PAYMENTS}\n  {other.meta.name}\n"
-    assert "No change request has 'nothing'" in refusal(capsys, Desk(change_request()), names=("nothing",))
+    assert (
+        told
+        == f"error: 'payments' is a part of several names. Which one?\n  {PAYMENTS}\n  {other.meta.name}\n"
+    )
+    assert "No change request has 'nothing'" in refusal(
+        capsys, Desk(change_request()), names=("nothing",)
+    )
 
 
 def test_the_rules_refuse_in_the_webhook_s_words(capsys):
     """Nobody wrote a status yet, so the program cannot know early."""
-    desk = Desk(replace(change_request(), expires_at=NOW, statement=change_request(expires_at=NOW).statement))
+    desk = Desk(
+        replace(
+            change_request(), expires_at=NOW, statement=change_request(expires_at=NOW).statement
+        )
+    )
     desk.set_status(PAYMENTS, outcome="Pending")
     assert "has ended: it expired at" in refusal(capsys, desk, "payments")
 
 
 def test_more_would_be_lost_meanwhile():
     """Who types the old name reads the new request, and signs that."""
-    later = change_request(round=2, losses=Losses(9, 1), meta=Meta("delete-namespace-payments-11111111", created=NOW))
+    later = change_request(
+        round=2, losses=Losses(9, 1), meta=Meta("delete-namespace-payments-11111111", created=NOW)
+    )
     desk = Desk(change_request(), later)
     assert approve(desk, "payments", names=(PAYMENTS,)) == 0
     assert "9 volumes" in desk.shown
@@ -192,7 +239,9 @@ def test_a_sponsor_hears_it_before_typing(home, capsys):
 @pytest.mark.parametrize("username", ["system:serviceaccount:agents:kiro", "mallory@example.com"])
 def test_an_agent_or_a_stranger_signs_nothing_with_bob_s_key(username):
     desk = Desk(change_request(), username=username)
-    with pytest.raises(CountersignError, match=f"you are {username}, and no Reviewer has this username"):
+    with pytest.raises(
+        CountersignError, match=f"you are {username}, and no Reviewer has this username"
+    ):
         approve(desk, "payments")
     assert not desk.written
 
@@ -201,14 +250,19 @@ def test_no_registered_key(home):
     for half in ("id_bob", "id_bob.pub"):
         (home / ".ssh" / half).unlink()
     (home / ".ssh/id_old.pub").symlink_to("/Volumes/backup/id_old.pub")
-    with pytest.raises(NoKeyError, match=r"(?s)counts for bob.*laptop \(SHA256:.*SSH_AUTH_SOCK.*\n\S+/id_old.pub cannot be read"):
+    with pytest.raises(
+        NoKeyError,
+        match=r"(?s)counts for bob.*laptop \(SHA256:.*SSH_AUTH_SOCK.*\n\S+/id_old.pub cannot be read",
+    ):
         approve(Desk(change_request()), "payments")
 
 
 def test_a_registered_key_whose_private_half_is_elsewhere(home):
     (home / ".ssh/id_a-private-one").unlink()
     body = reviewer("bob")
-    body["spec"]["keys"].insert(0, {"name": "desktop", "publicKey": key_of("a-private-one").public_key})
+    body["spec"]["keys"].insert(
+        0, {"name": "desktop", "publicKey": key_of("a-private-one").public_key}
+    )
     desk = Desk(change_request())
     desk.put(body)
     assert approve(desk, "payments") == 0
@@ -235,9 +289,15 @@ def test_a_key_named_by_hand(home):
 @pytest.mark.parametrize(
     ("forged", "words"),
     [
-        ({"statement": change_request().statement.replace("payments", "scratch")}, "contradicts its other fields. Do not sign it"),
+        (
+            {"statement": change_request().statement.replace("payments", "scratch")},
+            "contradicts its other fields. Do not sign it",
+        ),
         ({"losses": {"volumes": 0, "loadBalancers": 0}}, "contradicts its other fields"),
-        ({"target": {"group": "", "version": "v1", "resource": "namespaces", "name": "scratch"}}, "contradicts its other fields"),
+        (
+            {"target": {"group": "", "version": "v1", "resource": "namespaces", "name": "scratch"}},
+            "contradicts its other fields",
+        ),
         ({"target": {"name": "scratch"}}, "does not know all fields"),
         ({"news": 1}, "Update it"),
     ],
@@ -253,13 +313,20 @@ def test_an_expired_key_is_not_taken(home):
     body = reviewer("bob")
     body["spec"]["keys"][0]["notAfter"] = "2026-01-01T00:00:00Z"
     desk.put(body)
-    with pytest.raises(NoKeyError, match=r"No key on this machine counts for bob.*until 2026-01-01"):
+    with pytest.raises(
+        NoKeyError, match=r"No key on this machine counts for bob.*until 2026-01-01"
+    ):
         approve(desk, "payments")
 
 
 def test_a_rejection_says_why():
     desk = Desk(change_request())
-    assert sign_all(ReviewerVerdict.REJECT, ["payments"], desk, desk.typing("it is live"), NOW, patience=0) == 0
+    assert (
+        sign_all(
+            ReviewerVerdict.REJECT, ["payments"], desk, desk.typing("it is live"), NOW, patience=0
+        )
+        == 0
+    )
     assert 'bob rejected it: "it is live"' in desk.shown
     assert desk.written[0][1]["metadata"]["name"] == f"{PAYMENTS}-bob-rejects"
 
@@ -275,14 +342,26 @@ def test_an_approval_is_withdrawn_by_a_rejection():
     desk = Desk(change_request())
     approve(desk, "payments")
     terminal = Terminal(io.StringIO(), io.StringIO())
-    assert sign_all(ReviewerVerdict.REJECT, ["payments"], desk, terminal, NOW, comment="no", patience=0) == 0
+    assert (
+        sign_all(
+            ReviewerVerdict.REJECT, ["payments"], desk, terminal, NOW, comment="no", patience=0
+        )
+        == 0
+    )
     assert desk.objects["changerequests", "", PAYMENTS]["status"]["outcome"] == "Rejected"
 
 
 def test_the_name_of_the_approval_is_taken():
     """Somebody else has used it, or the person's own Approval there does not count any more."""
     desk = Desk(change_request())
-    desk.put({"apiVersion": "v1", "kind": "Approval", "metadata": {"name": f"{PAYMENTS}-bob"}, "spec": {}})
+    desk.put(
+        {
+            "apiVersion": "v1",
+            "kind": "Approval",
+            "metadata": {"name": f"{PAYMENTS}-bob"},
+            "spec": {},
+        }
+    )
     assert approve(desk, "payments") == 0
     assert desk.written[0][1]["metadata"]["name"].startswith(f"{PAYMENTS}-bob-")
 

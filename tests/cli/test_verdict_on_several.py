@@ -53,13 +53,19 @@ def decide(desk, *typed, names, verdict=ReviewerVerdict.APPROVE):
 
 
 def approved(desk):
-    return sorted(name for name in desk.requests if desk.objects["changerequests", "", name]["status"]["outcome"] == "Approved")
+    return sorted(
+        name
+        for name in desk.requests
+        if desk.objects["changerequests", "", name]["status"]["outcome"] == "Approved"
+    )
 
 
 def test_22_previews_take_one_answer_and_one_signature(signed):
     requests = previews(22, losses=Losses(1, 0))
     desk = Desk(*requests).harmless()
-    desk.objects["changerequests", "", requests[0].meta.name]["metadata"]["annotations"] = {ANNOTATION_REASON: "stale"}
+    desk.objects["changerequests", "", requests[0].meta.name]["metadata"]["annotations"] = {
+        ANNOTATION_REASON: "stale"
+    }
     assert decide(desk, "22", names=tuple(f"{number:08x}" for number in range(22))) == 0
     assert signed == ["approve-list"]
     assert approved(desk) == sorted(desk.requests)
@@ -101,7 +107,10 @@ def test_production_among_previews_comes_first_and_is_left_out_without_its_name(
     is_named = typed == "payments-prod"
     assert decide(desk, typed, "y", names=tuple(desk.requests)) == (not is_named)
     assert "payments-prod" in desk.shown.splitlines()[1]
-    assert (len(approved(desk)), production.meta.name in approved(desk)) == (11 + is_named, is_named)
+    assert (len(approved(desk)), production.meta.name in approved(desk)) == (
+        11 + is_named,
+        is_named,
+    )
     assert signed == ["approve-list"]
 
 
@@ -136,7 +145,10 @@ def test_what_this_person_cannot_sign_is_named_first_and_left_out(capsys):
     terminal = desk.typing("2")
     ask = terminal.ask
     terminal.ask = lambda question: told.append(capsys.readouterr().err) or ask(question)
-    assert sign_all(ReviewerVerdict.APPROVE, tuple(desk.requests), desk, terminal, NOW, patience=0) == 1
+    assert (
+        sign_all(ReviewerVerdict.APPROVE, tuple(desk.requests), desk, terminal, NOW, patience=0)
+        == 1
+    )
     assert "bob cannot sign delete-namespace-vault-00000077." in told[0]
     assert "vault" not in desk.shown
     assert len(approved(desk)) == 2
@@ -150,8 +162,17 @@ def test_of_several_requesters_each_line_names_its_own():
     assert "Delete namespace shop" in own
 
 
-PROTECTION = asked("default", 0x77, target=Target("kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"))
-LEAVING = asked("shop", 0x77, operation="UPDATE", change=Change(DIGEST, DIGEST, ("metadata.labels.env: prod -> absent",)))
+PROTECTION = asked(
+    "default",
+    0x77,
+    target=Target("kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"),
+)
+LEAVING = asked(
+    "shop",
+    0x77,
+    operation="UPDATE",
+    change=Change(DIGEST, DIGEST, ("metadata.labels.env: prod -> absent",)),
+)
 
 
 @pytest.mark.parametrize("alone", [PROTECTION, LEAVING])
@@ -164,7 +185,14 @@ def test_what_removes_protection_is_read_by_itself(signed, alone):
 
 def scaled(lines):
     target = Target("apps", "v1", "deployments", "web", "shop", uid="9")
-    return asked("web", 0x99, operation="UPDATE", target=target, change=Change(DIGEST, DIGEST, lines), losses=Losses())
+    return asked(
+        "web",
+        0x99,
+        operation="UPDATE",
+        target=target,
+        change=Change(DIGEST, DIGEST, lines),
+        losses=Losses(),
+    )
 
 
 def test_a_change_that_one_line_tells_is_in_the_list(signed):
@@ -174,7 +202,10 @@ def test_a_change_that_one_line_tells_is_in_the_list(signed):
     assert "Stop Deployment shop/web (3 replicas)" in desk.shown
 
 
-@pytest.mark.parametrize("lines", [("spec.replicas: 3 -> 0", "and 7 more lines"), ("spec.template: x -> y (cut, 0123abcd)",)])
+@pytest.mark.parametrize(
+    "lines",
+    [("spec.replicas: 3 -> 0", "and 7 more lines"), ("spec.template: x -> y (cut, 0123abcd)",)],
+)
 def test_a_change_that_is_shown_in_part_is_not(signed, lines):
     desk = Desk(scaled(lines), *previews(1)).harmless()
     assert decide(desk, "preview-0", "y", names=tuple(desk.requests)) == 0
@@ -183,15 +214,23 @@ def test_a_change_that_is_shown_in_part_is_not(signed, lines):
 
 def test_one_reason_and_one_signature_reject_several(signed):
     desk = Desk(*previews(3)).harmless()
-    assert decide(desk, "they are in use", names=tuple(desk.requests), verdict=ReviewerVerdict.REJECT) == 0
+    assert (
+        decide(desk, "they are in use", names=tuple(desk.requests), verdict=ReviewerVerdict.REJECT)
+        == 0
+    )
     assert signed == ["reject-list"]
-    assert {desk.objects["changerequests", "", name]["status"]["outcome"] for name in desk.requests} == {"Rejected"}
+    assert {
+        desk.objects["changerequests", "", name]["status"]["outcome"] for name in desk.requests
+    } == {"Rejected"}
 
 
 def test_who_is_missing_gets_one_line_for_all():
     desk = Desk(*previews(2, required=2)).harmless()
     assert decide(desk, "2", names=tuple(desk.requests)) == 0
-    assert "Who else can sign: carol. Send them this line:\n  countersign approve 00000000 00000001\n" in desk.shown
+    assert (
+        "Who else can sign: carol. Send them this line:\n  countersign approve 00000000 00000001\n"
+        in desk.shown
+    )
 
 
 def test_one_that_fails_is_told_and_the_others_count(capsys, monkeypatch):
@@ -205,7 +244,10 @@ def test_one_that_fails_is_told_and_the_others_count(capsys, monkeypatch):
 
     monkeypatch.setattr(desk, "write", refusing)
     assert decide(desk, "3", names=tuple(desk.requests)) == 1
-    assert capsys.readouterr().err == "error: delete-namespace-preview-1-00000001: preview-1 has ended.\n"
+    assert (
+        capsys.readouterr().err
+        == "error: delete-namespace-preview-1-00000001: preview-1 has ended.\n"
+    )
     assert ("Signed 2 of 3." in desk.shown, "has not counted" in desk.shown) == (True, False)
     assert len(approved(desk)) == 2
 
@@ -219,4 +261,7 @@ def test_an_older_cluster_takes_no_list(capsys, monkeypatch):
 
     monkeypatch.setattr(desk, "write", refusing)
     assert decide(desk, "2", names=tuple(desk.requests)) == 1
-    assert "does not accept one signature for several requests. Sign each request alone." in capsys.readouterr().err
+    assert (
+        "does not accept one signature for several requests. Sign each request alone."
+        in capsys.readouterr().err
+    )

@@ -28,7 +28,9 @@ class Agents:
     """
 
     def __init__(self, folder, monkeypatch, *requests):
-        self.desk = Desk(*(requests or (change_request(),)), username="system:serviceaccount:agents:kiro")
+        self.desk = Desk(
+            *(requests or (change_request(),)), username="system:serviceaccount:agents:kiro"
+        )
         self.world = World(NOW)
         self.told = io.StringIO()
         self.sent = folder / "sent"
@@ -38,7 +40,14 @@ class Agents:
     def wait(self, *names, progress=False, command=True):
         script = f"echo sent >> {self.sent}; exit 7"
         sent = ["sh", "-c", script] if command else []
-        return wait(self.desk, names or (PAYMENTS,), sent, Terminal(self.told), HandClock(self.world), progress=progress)
+        return wait(
+            self.desk,
+            names or (PAYMENTS,),
+            sent,
+            Terminal(self.told),
+            HandClock(self.world),
+            progress=progress,
+        )
 
     def decide(self, verdict=ReviewerVerdict.APPROVE, request=PAYMENTS):
         self.desk.approvals.append(approval(self.desk.requests[request], verdict=verdict))
@@ -59,14 +68,20 @@ def test_it_waits_then_sends_the_command_once_with_its_exit_status(agent):
     assert agent.wait() == 7
     assert agent.times_sent == 1
     assert not agent.then
-    assert agent.told.getvalue() == f"{PAYMENTS}: bob signed: the same request passes until 2026-11-22T13:01:00Z.\n"
+    assert (
+        agent.told.getvalue()
+        == f"{PAYMENTS}: bob signed: the same request passes until 2026-11-22T13:01:00Z.\n"
+    )
 
 
 def test_a_rejection_is_told_with_its_reason(agent):
     agent.then = [lambda: agent.decide(ReviewerVerdict.REJECT)]
     assert agent.wait() == REJECTED
     assert agent.times_sent == 0
-    assert f"{PAYMENTS}: bob rejected it: no comment\nThe command was not sent." in agent.told.getvalue()
+    assert (
+        f"{PAYMENTS}: bob rejected it: no comment\nThe command was not sent."
+        in agent.told.getvalue()
+    )
 
 
 def test_an_expiry_is_told(agent):
@@ -85,7 +100,9 @@ def test_started_again_it_goes_on(agent):
         agent.wait()
     agent.decide()
     assert agent.wait() == 7
-    agent.desk.set_status(PAYMENTS, outcome="Executed", message="bob signed. Approved and executed.")
+    agent.desk.set_status(
+        PAYMENTS, outcome="Executed", message="bob signed. Approved and executed."
+    )
     assert agent.wait() == 0
     assert agent.times_sent == 1
 
@@ -131,7 +148,9 @@ def test_one_rejection_of_several_ends_it(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("reason", ["NotNeeded", "TargetChanged"])
 def test_where_nobody_can_sign_any_more_it_says_to_send_the_command_again(agent, reason):
-    agent.desk.set_status(PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": reason}])
+    agent.desk.set_status(
+        PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": reason}]
+    )
     assert (agent.wait(), agent.times_sent) == (EXPIRED, 0)
     assert "send your command again" in agent.told.getvalue()
 
@@ -147,7 +166,14 @@ def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):
 
 def test_a_command_that_does_not_exist_is_told_before_anybody_waits(agent):
     with pytest.raises(CountersignError, match="There is no program 'COMMAND'"):
-        wait(agent.desk, [PAYMENTS], ["COMMAND"], Terminal(agent.told), HandClock(agent.world), progress=False)
+        wait(
+            agent.desk,
+            [PAYMENTS],
+            ["COMMAND"],
+            Terminal(agent.told),
+            HandClock(agent.world),
+            progress=False,
+        )
 
 
 @pytest.mark.parametrize("flags", [[], ["-n", "shop"]])
@@ -155,10 +181,14 @@ def test_two_dashes_that_are_missing_are_shown_in_their_place(capsys, flags):
     with pytest.raises(SystemExit):
         wait_command([PAYMENTS, "kubectl", "delete", "deployment", "web", *flags])
     line = " ".join(["wait", PAYMENTS, "-- kubectl delete deployment web", *flags])
-    assert capsys.readouterr().err.endswith(f"put two dashes before the command: countersign {line}\n")
+    assert capsys.readouterr().err.endswith(
+        f"put two dashes before the command: countersign {line}\n"
+    )
 
 
 @pytest.mark.parametrize("words", [["kubectl", "delete", "namespace", "shop"], ["3f9a"]])
 def test_what_cannot_be_the_name_of_a_request_is_told_at_once(words):
-    with pytest.raises(CountersignError, match=f"'{words[0]}' is no change request. Give the whole name"):
+    with pytest.raises(
+        CountersignError, match=f"'{words[0]}' is no change request. Give the whole name"
+    ):
         wait_command(words)

@@ -8,7 +8,11 @@ from countersign.resources.types import Losses, Target
 from tests.support.world import MemoryApi
 
 SERVED = {
-    "/api/v1": [("ConfigMap", "configmaps", True), ("Pod", "pods", True), ("Pod", "pods/log", True)],
+    "/api/v1": [
+        ("ConfigMap", "configmaps", True),
+        ("Pod", "pods", True),
+        ("Pod", "pods/log", True),
+    ],
     "/apis/apps/v1": [("StatefulSet", "statefulsets", True)],
     "/apis/example.com/v1": [("Database", "databases", True), ("Team", "teams", False)],
 }
@@ -27,7 +31,9 @@ class Family:
         self.reads = []
         self.api = MemoryApi()
         for path, kinds in SERVED.items():
-            resources = [{"kind": kind, "name": name, "namespaced": inside} for kind, name, inside in kinds]
+            resources = [
+                {"kind": kind, "name": name, "namespaced": inside} for kind, name, inside in kinds
+            ]
             self.api.world.put(path, {"resources": resources})
 
     async def read(self, target):
@@ -40,19 +46,42 @@ class Family:
         references = []
         for owner in filter(None, self.owned_by.get(uid, "").split()):
             kind, _, name = owner.partition("/")
-            references.append({"apiVersion": GROUPS.get(kind, "example.com/v1"), "kind": kind, "name": name, "uid": owner})
-        return {"metadata": {"name": uid.rpartition("/")[2], "namespace": namespace, "uid": uid, "ownerReferences": references, **metadata}}
+            references.append(
+                {
+                    "apiVersion": GROUPS.get(kind, "example.com/v1"),
+                    "kind": kind,
+                    "name": name,
+                    "uid": owner,
+                }
+            )
+        return {
+            "metadata": {
+                "name": uid.rpartition("/")[2],
+                "namespace": namespace,
+                "uid": uid,
+                "ownerReferences": references,
+                **metadata,
+            }
+        }
 
     async def under(self, uid, *, kind="databases.example.com", namespaces=()):
         resource, _, group = kind.partition(".")
-        target = Target(group, "v1", resource, uid.partition("/")[2], "" if namespaces else "shop", uid)
+        target = Target(
+            group, "v1", resource, uid.partition("/")[2], "" if namespaces else "shop", uid
+        )
         claims = [self.object(name) for name in self.owned_by if name.startswith("claim")]
         homes = [self.object(name, namespace="") for name in namespaces]
         return await claims_under(target, homes, claims, Ancestry(self.api, self.read))
 
 
 async def test_owners_at_any_height():
-    family = Family(claim1="StatefulSet/db", claim2="StatefulSet/db", claim3="StatefulSet/other", claim4="", StatefulSet_db="Database/db")
+    family = Family(
+        claim1="StatefulSet/db",
+        claim2="StatefulSet/db",
+        claim3="StatefulSet/other",
+        claim4="",
+        StatefulSet_db="Database/db",
+    )
     for uid in ("StatefulSet/db", "Database/db"):
         found = await family.under(uid)
         assert (found.volumes, found.claims) == (2, ("claim1", "claim2"))
@@ -65,13 +94,18 @@ async def test_a_project_is_its_namespace():
     home = {"metadata": {"name": "shop", "uid": "the-uid"}}
     claim = {"metadata": {"name": "data", "namespace": "shop", "uid": "another"}}
     family = Family()
-    assert await claims_under(project, [home], [claim], Ancestry(family.api, family.read)) == Losses(
-        volumes=1, claims=("shop/data",), namespaces=("shop",)
-    )
+    assert await claims_under(
+        project, [home], [claim], Ancestry(family.api, family.read)
+    ) == Losses(volumes=1, claims=("shop/data",), namespaces=("shop",))
 
 
 async def test_each_owner_is_read_once():
-    family = Family(claim1="StatefulSet/db", claim2="StatefulSet/db", StatefulSet_db="Database/db", Database_db="StatefulSet/db")
+    family = Family(
+        claim1="StatefulSet/db",
+        claim2="StatefulSet/db",
+        StatefulSet_db="Database/db",
+        Database_db="StatefulSet/db",
+    )
     assert (await family.under("Database/db")).volumes == 2
     assert sorted(family.reads) == ["Database/db", "StatefulSet/db"]
 
@@ -88,21 +122,27 @@ async def test_what_cannot_be_read_may_lead_there(owner):
     assert (await family.under("StatefulSet/other")).volumes == 1
 
 
-@pytest.mark.parametrize("version", ["v1%2Fconfigmaps", "v1?limit=1", "../v1", "apps/v1/deployments", ""])
+@pytest.mark.parametrize(
+    "version", ["v1%2Fconfigmaps", "v1?limit=1", "../v1", "apps/v1/deployments", ""]
+)
 async def test_an_owners_version_is_no_path(version):
     """Anybody may write it, and it would have the operator read a whole collection into its
     memory.
     """
     family = Family()
     reference = {"apiVersion": version, "kind": "ConfigMap", "name": "x", "uid": "u"}
-    above = await Ancestry(family.api, family.read).above({"metadata": {"ownerReferences": [reference]}})
+    above = await Ancestry(family.api, family.read).above(
+        {"metadata": {"ownerReferences": [reference]}}
+    )
     assert above.unclear == (f"ConfigMap of {version} (not an API version)",)
 
 
 async def test_an_owner_that_is_gone_leads_nowhere():
     family = Family(claim1="Database/db")
     family.object = lambda *_, **__: {"metadata": {"uid": "another of that name"}}
-    above = await Ancestry(family.api, family.read).above(Family(claim1="Database/db").object("claim1"))
+    above = await Ancestry(family.api, family.read).above(
+        Family(claim1="Database/db").object("claim1")
+    )
     assert (above.owners, above.unclear) == ((), ())
 
 
@@ -118,14 +158,23 @@ async def test_what_lies_in_no_namespace_takes_whole_namespaces():
     found = await family.under("Team/a", kind="teams.example.com", namespaces=("shop", "other"))
     assert (found.volumes, found.claims) == (1, ("shop/claim1",))
     del family.owned_by["claim1"]
-    assert (await family.under("Team/a", kind="teams.example.com", namespaces=("shop",))).volumes is None, "but no claim: held all the same"
-    assert (await family.under("Team/b", kind="teams.example.com", namespaces=("shop",))).volumes == 0
+    assert (
+        await family.under("Team/a", kind="teams.example.com", namespaces=("shop",))
+    ).volumes is None, "but no claim: held all the same"
+    assert (
+        await family.under("Team/b", kind="teams.example.com", namespaces=("shop",))
+    ).volumes == 0
 
 
 async def test_claims_that_a_controller_knows_by_their_label():
     family = Family(claim1="", claim2="")
     target = Target("acid.zalan.do", "v1", "postgresqls", "db", "shop", "u")
-    claims = [family.object("claim1", labels={"cluster-name": "db"}), family.object("claim2", labels={"cluster-name": "other"})]
+    claims = [
+        family.object("claim1", labels={"cluster-name": "db"}),
+        family.object("claim2", labels={"cluster-name": "other"}),
+    ]
     found = await claims_under(target, (), claims, Ancestry(family.api, family.read))
     assert (found.volumes, found.claims) == (1, ("claim1",))
-    assert (await claims_under(target, (), claims[1:], Ancestry(family.api, family.read))).volumes is None, "there may be others"
+    assert (
+        await claims_under(target, (), claims[1:], Ancestry(family.api, family.read))
+    ).volumes is None, "there may be others"

@@ -57,7 +57,11 @@ def offered() -> Offered:
         "what agents read in a refusal": [refusal.message.partition(":")[0], *dict(refusal.causes)],
         "HTTP paths": _found(r'(?m)(?:^PATH: Final = |(?:app|web)\.get\()"(/[a-z]+)"'),
         "objects of the chart": _objects(),
-        "scripts": [f"deploy/{file.name}" for file in (ROOT / "deploy").iterdir() if file.is_file() and file.stat().st_mode & 0o100],
+        "scripts": [
+            f"deploy/{file.name}"
+            for file in (ROOT / "deploy").iterdir()
+            if file.is_file() and file.stat().st_mode & 0o100
+        ],
     }
     return {
         "chart values": dict(_parts(json.loads(SCHEMA.read_text()))),
@@ -112,7 +116,17 @@ def _commands() -> Iterator[str]:
 def _outputs() -> Iterator[str]:
     """Where we make the documents ourselves."""
     with contextlib.redirect_stdout(io.StringIO()) as printed:
-        program.main(["report", "-o", "json", "--since", "36500d", "--log", str(NOTE.parent / "stored/0fcfe43/decisions.log")])
+        program.main(
+            [
+                "report",
+                "-o",
+                "json",
+                "--since",
+                "36500d",
+                "--log",
+                str(NOTE.parent / "stored/0fcfe43/decisions.log"),
+            ]
+        )
     yield from (f"report: {name}" for name in json.loads(printed.getvalue())[0])
     yield from (f"doctor: findings.{field.name}" for field in fields(Finding))
 
@@ -162,14 +176,27 @@ def _fields(definition: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
     plural = definition["spec"]["names"]["plural"]
     for version in definition["spec"]["versions"]:
         for part in ("spec", "status"):
-            for path, limits in _walk(version["schema"]["openAPIV3Schema"]["properties"][part], f"{plural}.{part}", lambda node: node):
+            for path, limits in _walk(
+                version["schema"]["openAPIV3Schema"]["properties"][part],
+                f"{plural}.{part}",
+                lambda node: node,
+            ):
                 yield path, limits if part == "spec" else {}
 
 
-def _walk(node: Mapping[str, Any], path: str, follow: Callable[[Any], Any]) -> Iterator[tuple[str, Limits]]:
+def _walk(
+    node: Mapping[str, Any], path: str, follow: Callable[[Any], Any]
+) -> Iterator[tuple[str, Limits]]:
     node = follow(node)
     if path:
-        yield path, {key: node[key] for key in (*_MOST, *_LEAST, "type", "enum", "required") if key in node}
+        yield (
+            path,
+            {
+                key: node[key]
+                for key in (*_MOST, *_LEAST, "type", "enum", "required")
+                if key in node
+            },
+        )
     for name, inner in node.get("properties", {}).items():
         yield from _walk(inner, f"{path}.{name}".lstrip("."), follow)
     for inside in ("items", "additionalProperties"):
@@ -180,22 +207,40 @@ def _walk(node: Mapping[str, Any], path: str, follow: Callable[[Any], Any]) -> I
 def _kubectl() -> Iterator[str]:
     for made in crds.manifests():
         spec = made["spec"]
-        yield from (f"{spec['names']['plural']}: {name}" for name in (*spec["names"]["shortNames"], *spec["names"]["categories"]))
+        yield from (
+            f"{spec['names']['plural']}: {name}"
+            for name in (*spec["names"]["shortNames"], *spec["names"]["categories"])
+        )
         for version in spec["versions"]:
             yield f"{spec['names']['plural']}: {version['name']}"
-            yield from (f"{spec['names']['plural']}: column {column['name']}" for column in version["additionalPrinterColumns"])
-            yield from (f"{spec['names']['plural']}: selected by {field['jsonPath']}" for field in version.get("selectableFields", ()))
+            yield from (
+                f"{spec['names']['plural']}: column {column['name']}"
+                for column in version["additionalPrinterColumns"]
+            )
+            yield from (
+                f"{spec['names']['plural']}: selected by {field['jsonPath']}"
+                for field in version.get("selectableFields", ())
+            )
 
 
 def _marks() -> list[str]:
     """Also those that only the chart's templates have."""
-    ours = {value for value in vars(names).values() if isinstance(value, str) and value.startswith(f"{names.GROUP}/")}
+    ours = {
+        value
+        for value in vars(names).values()
+        if isinstance(value, str) and value.startswith(f"{names.GROUP}/")
+    }
     templates = "".join(file.read_text() for file in (CHART / "templates").glob("*.yaml"))
-    return sorted(ours - {names.API_VERSION, names.EXTRA_QUESTION} | set(re.findall(rf"{re.escape(names.GROUP)}/[a-z-]+(?=:)", templates)))
+    return sorted(
+        ours - {names.API_VERSION, names.EXTRA_QUESTION}
+        | set(re.findall(rf"{re.escape(names.GROUP)}/[a-z-]+(?=:)", templates))
+    )
 
 
 def _found(pattern: str) -> list[str]:
-    return sorted({found for file in _SOURCE.rglob("*.py") for found in re.findall(pattern, file.read_text())})
+    return sorted(
+        {found for file in _SOURCE.rglob("*.py") for found in re.findall(pattern, file.read_text())}
+    )
 
 
 def _log() -> list[str]:
@@ -219,9 +264,13 @@ def _members(record: Mapping[str, Any], path: str = "") -> Iterable[str]:
 
 def _objects() -> list[str]:
     """What people bind, fill or read. What the operator makes is its own."""
-    rendered = yaml.load_all((ROOT / "deploy" / "manifests" / "countersign.yaml").read_text(), yaml.CSafeLoader)
+    rendered = yaml.load_all(
+        (ROOT / "deploy" / "manifests" / "countersign.yaml").read_text(), yaml.CSafeLoader
+    )
     kinds = ("ClusterRole", "Deployment", "Service", "ServiceAccount", "ProtectedEnvironment")
-    return sorted(f"{each['kind']} {each['metadata']['name']}" for each in rendered if each["kind"] in kinds)
+    return sorted(
+        f"{each['kind']} {each['metadata']['name']}" for each in rendered if each["kind"] in kinds
+    )
 
 
 def noted() -> Offered:
@@ -235,7 +284,9 @@ def main() -> int:
         for name, limits in things.items():
             if name not in now.setdefault(kind, {}) or _narrowed(limits, now[kind][name]):
                 now[kind][name] = limits  # the test says what to do about it
-    NOTE.write_text(written({kind: dict(sorted(things.items())) for kind, things in now.items()}) + "\n")
+    NOTE.write_text(
+        written({kind: dict(sorted(things.items())) for kind, things in now.items()}) + "\n"
+    )
     return 0
 
 

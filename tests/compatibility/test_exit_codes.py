@@ -12,8 +12,13 @@ from countersign import __main__ as program
 from countersign.kube.errors import CountersignError
 
 
-@pytest.mark.parametrize(("raised", "code"), [(CountersignError("no"), 1), (KeyboardInterrupt(), 130), (BrokenPipeError(), 1)])
-def test_how_a_command_ends(monkeypatch: pytest.MonkeyPatch, raised: BaseException, code: int) -> None:
+@pytest.mark.parametrize(
+    ("raised", "code"),
+    [(CountersignError("no"), 1), (KeyboardInterrupt(), 130), (BrokenPipeError(), 1)],
+)
+def test_how_a_command_ends(
+    monkeypatch: pytest.MonkeyPatch, raised: BaseException, code: int
+) -> None:
     def fail(_: object) -> NoReturn:
         raise raised
 
@@ -24,7 +29,8 @@ def test_how_a_command_ends(monkeypatch: pytest.MonkeyPatch, raised: BaseExcepti
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code"), [(["--version"], 0), (["--help"], 0), (["nonsense"], 2), (["log", "verify", "/dev/null"], 2)]
+    ("arguments", "code"),
+    [(["--version"], 0), (["--help"], 0), (["nonsense"], 2), (["log", "verify", "/dev/null"], 2)],
 )
 def test_what_is_not_usable_is_told_from_a_no(arguments: list[str], code: int) -> None:
     assert program.main(arguments) == code

@@ -21,7 +21,9 @@ def test_what_was_offered_is_still_there() -> None:
 
 def test_every_kind_of_thing_is_noted() -> None:
     """Else a reader that finds nothing would hold nothing."""
-    assert {kind: bool(things) for kind, things in noted().items()} == dict.fromkeys(offered(), True)
+    assert {kind: bool(things) for kind, things in noted().items()} == dict.fromkeys(
+        offered(), True
+    )
 
 
 @pytest.mark.parametrize(
@@ -34,13 +36,23 @@ def test_every_kind_of_thing_is_noted() -> None:
         ({"enum": ["a", "b"]}, {"enum": ["a"]}, "takes ['a'], and took ['a', 'b']"),
         ({}, {"enum": ["a"]}, "takes ['a'], and took anything"),
         ({"required": ["a"]}, {"required": ["a", "b"]}, "requires b"),
-        ({"maxItems": 16, "enum": ["a"], "required": ["a"]}, {"maxItems": 64, "enum": ["a", "b"]}, ""),
+        (
+            {"maxItems": 16, "enum": ["a"], "required": ["a"]},
+            {"maxItems": 64, "enum": ["a", "b"]},
+            "",
+        ),
         ({"type": "object"}, {}, ""),
     ],
 )
-def test_what_takes_less_is_named_and_what_takes_more_is_not(before: Limits, now: Limits, fault: str) -> None:
-    assert gone({"values": {"x": before}}, {"values": {"x": now, "new": {}}}) == ([f"values: x {fault}"] if fault else [])
+def test_what_takes_less_is_named_and_what_takes_more_is_not(
+    before: Limits, now: Limits, fault: str
+) -> None:
+    assert gone({"values": {"x": before}}, {"values": {"x": now, "new": {}}}) == (
+        [f"values: x {fault}"] if fault else []
+    )
 
 
 def test_what_is_gone_is_named() -> None:
-    assert gone({"commands": {"list": {}, "posture": {}}}, {"commands": {"list": {}}}) == ["commands: posture"]
+    assert gone({"commands": {"list": {}, "posture": {}}}, {"commands": {"list": {}}}) == [
+        "commands: posture"
+    ]

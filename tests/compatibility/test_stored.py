@@ -61,21 +61,34 @@ def test_signatures_hold_for_the_statement_as_it_is_rebuilt(commit: str) -> None
         assert name in statement.names_of(request), "the name binds the act"
     types = set()
     for approval in by_kind["Approval"].values():
-        request, reviewer = by_kind["ChangeRequest"][approval.change_request], by_kind["Reviewer"][approval.reviewer]
-        _, key = prove(approval, reviewer, request.statement.encode("ascii"), approval.meta.created, None)
+        request, reviewer = (
+            by_kind["ChangeRequest"][approval.change_request],
+            by_kind["Reviewer"][approval.reviewer],
+        )
+        _, key = prove(
+            approval, reviewer, request.statement.encode("ascii"), approval.meta.created, None
+        )
         types.add((key.type, approval.verdict))
     assert len(types) >= 8, "a key of each type, and a rejection"
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_the_decision_log_verifies_and_shows(commit: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_decision_log_verifies_and_shows(
+    commit: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     log = str(STORED / commit / "decisions.log")
     assert main(["log", "verify", log]) == 0, capsys.readouterr().err
-    assert main(["log", "verify", "--against", str(STORED / commit / "objects.json"), log]) == 0, capsys.readouterr().err
+    assert main(["log", "verify", "--against", str(STORED / commit / "objects.json"), log]) == 0, (
+        capsys.readouterr().err
+    )
     capsys.readouterr()
     assert main(["log", "show", log]) == 0
     records = [json.loads(line) for line in Path(log).read_text().splitlines()]
-    assert len(capsys.readouterr().out.splitlines()) >= sum("decision" in record for record in records) > 0
+    assert (
+        len(capsys.readouterr().out.splitlines())
+        >= sum("decision" in record for record in records)
+        > 0
+    )
     assert main(["report", "--since", "36500d", "--log", log]) == 0
     assert "kiro" in capsys.readouterr().out
 
@@ -92,11 +105,22 @@ def test_values_of_an_earlier_chart_install_todays(chart: Chart, file: Path) -> 
 
 
 @pytest.mark.parametrize("file", DEFAULTS, ids=named)
-def test_the_defaults_of_an_earlier_chart_install_todays(chart: Chart, tmp_path: Path, file: Path) -> None:
+def test_the_defaults_of_an_earlier_chart_install_todays(
+    chart: Chart, tmp_path: Path, file: Path
+) -> None:
     """As `--reuse-values` brings them along: what is new since then has no value at all."""
     shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(file, tmp_path / "chart" / "values.yaml")
-    command: list[str | Path] = [chart.helm, "template", "countersign", tmp_path / "chart", "--set", f"image.repository={IMAGE}"]
-    rendered = subprocess.run(command, capture_output=True, text=True, env={"HOME": str(tmp_path)}, check=False)
+    command: list[str | Path] = [
+        chart.helm,
+        "template",
+        "countersign",
+        tmp_path / "chart",
+        "--set",
+        f"image.repository={IMAGE}",
+    ]
+    rendered = subprocess.run(
+        command, capture_output=True, text=True, env={"HOME": str(tmp_path)}, check=False
+    )
     assert rendered.returncode == 0, rendered.stderr
     assert rendered.stdout.count("kind: Deployment") == 2

@@ -21,12 +21,19 @@ REPORTS = ROOT / "build" / "conformance"
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.conformance", description=__doc__)
-    parser.add_argument("configurations", nargs="*", help=f"some of {', '.join(CONFIGURATIONS)}; left out: all. {WITHOUT} always runs.")
+    parser.add_argument(
+        "configurations",
+        nargs="*",
+        help=f"some of {', '.join(CONFIGURATIONS)}; left out: all. {WITHOUT} always runs.",
+    )
     wanted: list[str] = parser.parse_args().configurations
     if unknown := [each for each in wanted if each not in CONFIGURATIONS]:
         parser.error(f"there is no configuration {', '.join(unknown)}")
     try:
-        return compare([each for each in CONFIGURATIONS if each == WITHOUT or not wanted or each in wanted], Progress())
+        return compare(
+            [each for each in CONFIGURATIONS if each == WITHOUT or not wanted or each in wanted],
+            Progress(),
+        )
     except HarnessError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1

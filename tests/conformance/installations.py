@@ -28,7 +28,11 @@ names it.
 WITHOUT: Final = "without"
 CONFIGURATIONS: Final = (
     WITHOUT,
-    *(f"{profile}/{scope}" for profile in ("standard", "hardened") for scope in ("Agents", "People", "Everyone")),
+    *(
+        f"{profile}/{scope}"
+        for profile in ("standard", "hardened")
+        for scope in ("Agents", "People", "Everyone")
+    ),
 )
 
 
@@ -61,7 +65,9 @@ def _configure(cluster: Cluster, profile: str, scope: str, *, progress: Progress
         # At once, and before anything else: from the first environment on that says People,
         # exceptions need a second human.
         cluster.reconfigure(profile=profile, default={"protectFrom": scope, "except": excepted})
-        cluster.api.create(path("protectedenvironments"), manifest("ProtectedEnvironment", "canary", canary))
+        cluster.api.create(
+            path("protectedenvironments"), manifest("ProtectedEnvironment", "canary", canary)
+        )
         cluster.namespace(name="canary", labels={"canary": "yes"})
         cluster.wait_in_force()
     with progress.step("it holds back whom it should, and nobody else"):

@@ -19,7 +19,13 @@ from tests.controlplane.errors import HarnessError, last_lines_of
 # One process each. The first wave makes no custom kinds: the quota controller stops to look around
 # whenever one comes or goes. The namespace specs are [Serial].
 WAVES: Final = (
-    ("ResourceQuota", "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy", "Watchers", "ServiceAccounts"),
+    (
+        "ResourceQuota",
+        "MutatingAdmissionPolicy",
+        "ValidatingAdmissionPolicy",
+        "Watchers",
+        "ServiceAccounts",
+    ),
     ("FieldValidation", "CustomResourceDefinition resources", "Garbage collector"),
     ("Namespaces",),
 )
@@ -75,7 +81,11 @@ def run(configuration: str, binary: Path, kubeconfig: Path, folder: Path) -> Run
     for wave in WAVES:
         with ThreadPoolExecutor(len(wave)) as together:
             found += together.map(lambda group: _group(group, binary, kubeconfig, folder), wave)
-    return Run(configuration, time.monotonic() - begun, tuple(sorted(chain.from_iterable(found), key=lambda spec: spec.name)))
+    return Run(
+        configuration,
+        time.monotonic() - begun,
+        tuple(sorted(chain.from_iterable(found), key=lambda spec: spec.name)),
+    )
 
 
 def _group(group: str, binary: Path, kubeconfig: Path, folder: Path) -> tuple[Spec, ...]:
@@ -83,15 +93,29 @@ def _group(group: str, binary: Path, kubeconfig: Path, folder: Path) -> tuple[Sp
     report, log = folder / f"{stem}.json", folder / f"{stem}.log"
     report.unlink(missing_ok=True)
     focus = rf"--ginkgo.focus=\] {group}\b.*\[Conformance\]"
-    command: list[str | Path] = [binary, f"--kubeconfig={kubeconfig}", *_FLAGS, focus, f"--ginkgo.json-report={report}"]
+    command: list[str | Path] = [
+        binary,
+        f"--kubeconfig={kubeconfig}",
+        *_FLAGS,
+        focus,
+        f"--ginkgo.json-report={report}",
+    ]
     env = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
     with log.open("wb") as output:
         try:
             subprocess.run(
-                command, stdout=output, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, env=env, check=False, timeout=LONGEST
+                command,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                stdin=subprocess.DEVNULL,
+                env=env,
+                check=False,
+                timeout=LONGEST,
             )
         except subprocess.TimeoutExpired as error:
-            raise HarnessError(f"the conformance tests of {group} did not end within {LONGEST:.0f} s\n{last_lines_of(log)}") from error
+            raise HarnessError(
+                f"the conformance tests of {group} did not end within {LONGEST:.0f} s\n{last_lines_of(log)}"
+            ) from error
     if not report.exists():
         raise HarnessError(f"the conformance tests of {group} left no report\n{last_lines_of(log)}")
     specs = read_report(json.loads(report.read_text()))
@@ -102,10 +126,18 @@ def _group(group: str, binary: Path, kubeconfig: Path, folder: Path) -> tuple[Sp
 def read_report(suites: list[Mapping[str, Any]]) -> tuple[Spec, ...]:
     """The specs that ran, of a report of ginkgo's."""
     reports = [report for suite in suites for report in suite.get("SpecReports") or ()]
-    return tuple(_spec(report) for report in reports if report["LeafNodeType"] == "It" and report["State"] not in ("skipped", "pending"))
+    return tuple(
+        _spec(report)
+        for report in reports
+        if report["LeafNodeType"] == "It" and report["State"] not in ("skipped", "pending")
+    )
 
 
 def _spec(report: Mapping[str, Any]) -> Spec:
-    name = " ".join((*(report.get("ContainerHierarchyTexts") or ()), report["LeafNodeText"])).removesuffix(" [Conformance]")
+    name = " ".join(
+        (*(report.get("ContainerHierarchyTexts") or ()), report["LeafNodeText"])
+    ).removesuffix(" [Conformance]")
     failure = report.get("Failure") or {}
-    return Spec(name, report["State"] == "passed", report["RunTime"] / 1e9, str(failure.get("Message", "")))
+    return Spec(
+        name, report["State"] == "passed", report["RunTime"] / 1e9, str(failure.get("Message", ""))
+    )

@@ -7,7 +7,10 @@ from tests.conformance.specs import EXPECTED, Run
 
 def markdown(runs: Sequence[Run]) -> str:
     head = ("| configuration | specs | passed | failed | seconds |", "|---|---|---|---|---|")
-    rows = (f"| {run.configuration} | {len(run.specs)} | {len(run.passed)} | {len(run.failed)} | {run.seconds:.0f} |" for run in runs)
+    rows = (
+        f"| {run.configuration} | {len(run.specs)} | {len(run.passed)} | {len(run.failed)} | {run.seconds:.0f} |"
+        for run in runs
+    )
     return "\n".join((*head, *rows)) + "\n"
 
 
@@ -22,12 +25,15 @@ def complaints(runs: Sequence[Run]) -> list[str]:
             f"Only {len(baseline.specs)} specs ran without Countersign, and there are {EXPECTED}: the comparison would say too little."
         )
     found += [
-        f"{baseline.configuration}: {spec.name} fails without Countersign as well: {_short(spec.message)}" for spec in baseline.failed
+        f"{baseline.configuration}: {spec.name} fails without Countersign as well: {_short(spec.message)}"
+        for spec in baseline.failed
     ]
     for run in others:
         messages = {spec.name: spec.message for spec in run.specs}
         for name in sorted(baseline.passed - run.passed):
-            found.append(f"{run.configuration}: {name} is not green any more: {_short(messages.get(name, 'it did not run'))}")
+            found.append(
+                f"{run.configuration}: {name} is not green any more: {_short(messages.get(name, 'it did not run'))}"
+            )
     return found
 
 

@@ -6,7 +6,13 @@ NAMESPACES = "/api/v1/namespaces"
 
 
 def status(code: int) -> Json:
-    return {"kind": "Status", "status": "Failure", "reason": "Any", "message": f"the API server says {code}", "code": code}
+    return {
+        "kind": "Status",
+        "status": "Failure",
+        "reason": "Any",
+        "message": f"the API server says {code}",
+        "code": code,
+    }
 
 
 RUBBISH: list[bytes] = [

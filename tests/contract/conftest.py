@@ -62,7 +62,9 @@ async def site(api, world):
 
 @asynccontextmanager
 async def client_of(server):
-    client = KubernetesApi(server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="tests")
+    client = KubernetesApi(
+        server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="tests"
+    )
     try:
         yield client
     finally:

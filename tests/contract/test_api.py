@@ -22,7 +22,10 @@ from tests.support.world import path_of
 
 
 async def test_what_is_sent(api, server):
-    await api.create("/apis/kube-countersign.dev/v1alpha1/changerequests", {"metadata": {"name": "x"}, "spec": {"a": "ä"}})
+    await api.create(
+        "/apis/kube-countersign.dev/v1alpha1/changerequests",
+        {"metadata": {"name": "x"}, "spec": {"a": "ä"}},
+    )
     (asked,) = server.asked
     assert (asked.method, asked.body) == ("POST", {"metadata": {"name": "x"}, "spec": {"a": "ä"}})
     assert asked.headers["User-Agent"] == "tests"
@@ -92,7 +95,15 @@ async def test_a_dry_run_brings_the_warnings(api, server):
 
 
 @pytest.mark.parametrize(
-    ("code", "kind"), [(404, NotFoundError), (409, ConflictError), (410, GoneError), (403, ApiError), (429, ApiError), (500, ApiError)]
+    ("code", "kind"),
+    [
+        (404, NotFoundError),
+        (409, ConflictError),
+        (410, GoneError),
+        (403, ApiError),
+        (429, ApiError),
+        (500, ApiError),
+    ],
 )
 async def test_errors_in_the_api_servers_words(api, server, code, kind):
     server.answer("/payments", code, status(code))
@@ -103,7 +114,9 @@ async def test_errors_in_the_api_servers_words(api, server, code, kind):
     assert str(error.value) == f"the API server says {code}"
 
 
-@pytest.mark.parametrize("body", [b"404 page not found\n", b"{}", b"[]", b"\xff", b"", b'{"kind":"Status","code":500}'])
+@pytest.mark.parametrize(
+    "body", [b"404 page not found\n", b"{}", b"[]", b"\xff", b"", b'{"kind":"Status","code":500}']
+)
 async def test_a_404_of_somebody_else_is_no_absence(api, server, body):
     server.answer("/payments", 404, body)
     with pytest.raises(ApiError) as error:
@@ -132,7 +145,12 @@ async def test_an_api_server_that_does_not_answer(api, server):
 
 
 async def test_an_api_server_that_is_not_there(server):
-    api = KubernetesApi(server="https://127.0.0.1:1", ca_file=server.ca_file, token_file=server.token_file, user_agent="x")
+    api = KubernetesApi(
+        server="https://127.0.0.1:1",
+        ca_file=server.ca_file,
+        token_file=server.token_file,
+        user_agent="x",
+    )
     with pytest.raises(ApiError, match="out of reach"):
         await api.get(NAMESPACES)
     await api.close()
@@ -146,7 +164,9 @@ async def test_no_proxy_is_taken_from_the_environment(server, monkeypatch, name)
     for known in ("NO_PROXY", "no_proxy"):
         monkeypatch.delenv(known, raising=False)
     monkeypatch.setenv(name, "http://127.0.0.1:9")
-    api = KubernetesApi(server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="x")
+    api = KubernetesApi(
+        server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="x"
+    )
     await api.get(NAMESPACES)
     await api.close()
     assert server.asked
@@ -198,7 +218,9 @@ async def test_a_request_that_is_none_of_ours_is_as_absent(api, world, server):
 async def test_what_no_change_request_can_hold_is_no_outage(api, server):
     words = 'ChangeRequest.kube-countersign.dev "x" is invalid: spec.requester.username: Too long: may not be more than 1024 bytes'
     server.answer("/changerequests", 422, {**status(422), "message": words})
-    with pytest.raises(WireError, match=f"People cannot sign for this change, so Countersign refuses it: {words}"):
+    with pytest.raises(
+        WireError, match=f"People cannot sign for this change, so Countersign refuses it: {words}"
+    ):
         await ApiRequests(api, lambda: POSITION).create(change_request(), timeout=5)
     server.answer("/changerequests", 500, status(500))
     with pytest.raises(UnableError):

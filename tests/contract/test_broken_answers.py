@@ -48,7 +48,12 @@ async def saying(parts, folder):
     (folder / "ca.crt").write_bytes(Authority().pem)
     server = await asyncio.start_server(accept, "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
-    api = KubernetesApi(server=f"http://127.0.0.1:{port}", ca_file=folder / "ca.crt", token_file=folder / "token", user_agent="tests")
+    api = KubernetesApi(
+        server=f"http://127.0.0.1:{port}",
+        ca_file=folder / "ca.crt",
+        token_file=folder / "token",
+        user_agent="tests",
+    )
     try:
         yield api
     finally:

@@ -35,7 +35,9 @@ def bench(request):
         yield Bench(memory, lambda: list(memory.lines), break_memory)
     else:
         reader = Reader()
-        log = StreamDecisionLog(replica="r", version="0", clock=HandClock(), descriptor=reader.descriptor)
+        log = StreamDecisionLog(
+            replica="r", version="0", clock=HandClock(), descriptor=reader.descriptor
+        )
         yield Bench(log, reader.lines, reader.hang_up)
         reader.close()
 
@@ -134,7 +136,9 @@ def drained(reading):
 
 def test_a_reader_that_takes_nothing_makes_an_error_in_bounded_time_and_the_chain_goes_on():
     reading, writing = small_pipe()
-    log = StreamDecisionLog(replica="r", version="0", clock=HandClock(), descriptor=writing, patience=0.2)
+    log = StreamDecisionLog(
+        replica="r", version="0", clock=HandClock(), descriptor=writing, patience=0.2
+    )
 
     def fill():
         for number in range(3000):
@@ -157,7 +161,9 @@ def test_a_reader_that_takes_nothing_makes_an_error_in_bounded_time_and_the_chai
 
 def test_a_line_that_was_torn_is_found_and_the_next_stands_by_itself():
     reading, writing = small_pipe()
-    log = StreamDecisionLog(replica="r", version="0", clock=HandClock(), descriptor=writing, patience=0.2)
+    log = StreamDecisionLog(
+        replica="r", version="0", clock=HandClock(), descriptor=writing, patience=0.2
+    )
     with pytest.raises(OSError, match="output is blocked"):
         log.append({"environments": ["e" * 60] * 5000})  # more than a pipe holds
     whole = drained(reading)
@@ -183,7 +189,9 @@ def test_every_process_has_a_name_of_its_own(tmp_path):
     path = tmp_path / "log"
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     for _ in range(2):
-        StreamDecisionLog(replica="r", version="0", clock=HandClock(), descriptor=descriptor).append({"n": 1})
+        StreamDecisionLog(
+            replica="r", version="0", clock=HandClock(), descriptor=descriptor
+        ).append({"n": 1})
     os.close(descriptor)
     result = verify(path.read_text().splitlines())
     assert result.faults == {}

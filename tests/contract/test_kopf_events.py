@@ -26,23 +26,45 @@ class Heard(dict[str, int]):
 
 
 def _served(plural, kind):
-    return {"name": plural, "singularName": kind.lower(), "kind": kind, "namespaced": False, "verbs": ["get", "list", "watch"]}
+    return {
+        "name": plural,
+        "singularName": kind.lower(),
+        "kind": kind,
+        "namespaced": False,
+        "verbs": ["get", "list", "watch"],
+    }
 
 
 @pytest.fixture
 async def heard(server, strict):  # kopf checks as a new Python does
     version = {"groupVersion": f"{GROUP}/v1alpha1", "version": "v1alpha1"}
     server.answer(r"/api$", 200, {"versions": ["v1"]})
-    server.answer(r"/api/v1$", 200, {"resources": [_served("namespaces", "Namespace"), _served("events", "Event")]})
-    server.answer(r"/apis$", 200, {"groups": [{"name": GROUP, "versions": [version], "preferredVersion": version}]})
+    server.answer(
+        r"/api/v1$",
+        200,
+        {"resources": [_served("namespaces", "Namespace"), _served("events", "Event")]},
+    )
+    server.answer(
+        r"/apis$",
+        200,
+        {"groups": [{"name": GROUP, "versions": [version], "preferredVersion": version}]},
+    )
     server.answer(r"/v1alpha1$", 200, {"resources": [_served("reviewers", "Reviewer")]})
     heard = Heard()
-    events = KopfEvents(heard, api_server=server.url, ca_file=server.ca_file, token_file=server.token_file, identity="tests")
+    events = KopfEvents(
+        heard,
+        api_server=server.url,
+        ca_file=server.ca_file,
+        token_file=server.token_file,
+        identity="tests",
+    )
     async with running(events.run()):
         yield heard
 
 
-async def test_it_hears_the_largest_object_of_a_cluster_with_an_older_authority(heard, server, world):
+async def test_it_hears_the_largest_object_of_a_cluster_with_an_older_authority(
+    heard, server, world
+):
     await until(lambda: server.watching == 1)
     world.create("reviewers", "large", spec={"x": "y" * 9_000_000})
     await until(lambda: "large" in heard)

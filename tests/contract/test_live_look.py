@@ -35,8 +35,14 @@ ASKED = Question(("delete-namespace-payments-00000000",), "payments", (SPACE,))
 async def test_a_sound_look(look, server):
     found = await look.look(ASKED, timeout=5)
     assert set(found.snapshot.environments) == {"default"}
-    assert all("resourceVersion" not in asked.query for asked in server.asked), "a consistent read names no version"
-    settings = [asked for asked in server.asked if asked.path.endswith(("/reviewers", "/agentidentities", "/protectedenvironments"))]
+    assert all("resourceVersion" not in asked.query for asked in server.asked), (
+        "a consistent read names no version"
+    )
+    settings = [
+        asked
+        for asked in server.asked
+        if asked.path.endswith(("/reviewers", "/agentidentities", "/protectedenvironments"))
+    ]
     assert all("PartialObjectMetadataList" in asked.headers["Accept"] for asked in settings)
 
 
@@ -45,16 +51,29 @@ async def test_losses_for_a_refusal_are_those_that_the_api_server_has_at_hand(lo
     for number in range(MOST_OBJECTS + 1):
         world.create("persistentvolumeclaims", f"data-{number}", namespace="payments", spec={})
     assert (await look.losses(SPACE, timeout=5)).volumes == MOST_OBJECTS + 1
-    parts = [asked.query for asked in server.asked if asked.path.endswith("/persistentvolumeclaims")]
-    assert [("continue" in part, part.get("resourceVersionMatch")) for part in parts] == [(False, "NotOlderThan"), (True, None)]
+    parts = [
+        asked.query for asked in server.asked if asked.path.endswith("/persistentvolumeclaims")
+    ]
+    assert [("continue" in part, part.get("resourceVersionMatch")) for part in parts] == [
+        (False, "NotOlderThan"),
+        (True, None),
+    ]
 
 
 async def test_a_clock_that_was_set_refuses(world):
     """Expiry and windows are by our clock, signatures' times by the API server's, which says what
     it is with every answer.
     """
-    for minutes, sentence in ((4, ""), (-4, ""), (6, "360 s ahead of"), (-6, "360 s behind"), (-1800, "108000 s behind")):
-        look = ApiLiveLook(MemoryApi(world=world), world.snapshot, clock_ahead=partial(timedelta, minutes=minutes))
+    for minutes, sentence in (
+        (4, ""),
+        (-4, ""),
+        (6, "360 s ahead of"),
+        (-6, "360 s behind"),
+        (-1800, "108000 s behind"),
+    ):
+        look = ApiLiveLook(
+            MemoryApi(world=world), world.snapshot, clock_ahead=partial(timedelta, minutes=minutes)
+        )
         if sentence:
             with pytest.raises(UnableError, match=f"{sentence} the API server's"):
                 await look.look(Question(), timeout=5)
@@ -64,12 +83,23 @@ async def test_a_clock_that_was_set_refuses(world):
 
 async def test_the_api_server_says_what_time_it_is(server):
     clock = HandClock(skew=datetime.now(UTC) - World().now + timedelta(minutes=6))
-    api = KubernetesApi(server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="x", clock=clock)
+    api = KubernetesApi(
+        server=server.url,
+        ca_file=server.ca_file,
+        token_file=server.token_file,
+        user_agent="x",
+        clock=clock,
+    )
     await api.get(NAMESPACES)
     await api.close()
     heard = api.clock_ahead
     assert abs(heard - timedelta(minutes=6)) < timedelta(seconds=3)
-    for date in ("", "yesterday", "Sun, 22 Nov 2026 25:61:00 GMT", "Sun, 22 Nov 2026 12:00:00 -0000"):
+    for date in (
+        "",
+        "yesterday",
+        "Sun, 22 Nov 2026 25:61:00 GMT",
+        "Sun, 22 Nov 2026 12:00:00 -0000",
+    ):
         api._compare_clocks(date)
         assert api.clock_ahead == heard, "a date that is none says nothing"
 
@@ -81,11 +111,20 @@ async def test_more_approvals_than_can_be_looked_at_refuse(look, server, world):
         world.create(
             "approvals",
             f"a-{number}",
-            spec={"changeRequest": request.meta.name, "reviewer": "bob", "decision": "Approve", "signature": "x"},
+            spec={
+                "changeRequest": request.meta.name,
+                "reviewer": "bob",
+                "decision": "Approve",
+                "signature": "x",
+            },
         )
     with pytest.raises(UnableError, match=f"more than {2 * MOST_APPROVALS} approvals"):
         await look.look(Question((request.meta.name,)), timeout=5)
-    assert all(asked.query["limit"] == str(2 * MOST_APPROVALS) for asked in server.asked if asked.path.endswith("/approvals"))
+    assert all(
+        asked.query["limit"] == str(2 * MOST_APPROVALS)
+        for asked in server.asked
+        if asked.path.endswith("/approvals")
+    )
     world.delete("approvals", "a-0")
     found = await look.look(Question((request.meta.name,)), timeout=5)
     assert len(found.snapshot.approvals[request.meta.name]) == 2 * MOST_APPROVALS
@@ -123,7 +162,9 @@ async def test_only_what_has_changed_is_fetched(look, server, world):
     assert found.snapshot.environments["default"].mode == "Audit"
     world.delete("protectedenvironments", "default")
     world.create("protectedenvironments", "default", spec=ENVIRONMENT)
-    assert (await kept.look(Question(), timeout=5)).snapshot.environments["default"].mode == "Enforce"
+    assert (await kept.look(Question(), timeout=5)).snapshot.environments[
+        "default"
+    ].mode == "Enforce"
 
 
 async def test_what_memory_has_not_heard_of_is_found_by_its_act(look, world):
@@ -145,7 +186,9 @@ async def test_what_memory_has_not_heard_of_is_found_by_its_act(look, world):
 
 async def test_a_setting_that_cannot_be_read_fails_the_look(look, world):
     memory = world.snapshot()
-    world.update("protectedenvironments", "default", lambda doc: doc["spec"].update(protectFrom="Somebody"))
+    world.update(
+        "protectedenvironments", "default", lambda doc: doc["spec"].update(protectFrom="Somebody")
+    )
     with pytest.raises(UnableError):
         await ApiLiveLook(look._api, lambda: memory).look(Question(), timeout=5)
 
@@ -160,7 +203,11 @@ async def test_an_approval_that_cannot_be_read_fails_the_look(look, world):
 async def test_a_look_keeps_to_its_time(look, server):
     server.delay = 5
     begun = asyncio.get_running_loop().time()
-    for reading in (look.look(ASKED, timeout=0.1), look.losses(SPACE, timeout=0.1), look.target(SPACE, timeout=0.1)):
+    for reading in (
+        look.look(ASKED, timeout=0.1),
+        look.losses(SPACE, timeout=0.1),
+        look.target(SPACE, timeout=0.1),
+    ):
         with pytest.raises(UnableError):
             await reading
     assert asyncio.get_running_loop().time() - begun < 3
@@ -176,8 +223,13 @@ async def test_a_count_that_fails(look, server, plural, code):
 
 async def test_a_kind_that_may_not_be_read_names_the_role(look, server):
     server.answer("/applications/", 403, status(403))
-    with pytest.raises(UnableError, match=r'Only a person can grant it `get` on them, .*aggregate-to-webhook: "true"'):
-        await look.target(Target("argoproj.io", "v1alpha1", "applications", "web", "argocd"), timeout=5)
+    with pytest.raises(
+        UnableError,
+        match=r'Only a person can grant it `get` on them, .*aggregate-to-webhook: "true"',
+    ):
+        await look.target(
+            Target("argoproj.io", "v1alpha1", "applications", "web", "argocd"), timeout=5
+        )
     assert server.asked[-1].path == "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications/web"
 
 
@@ -195,6 +247,8 @@ async def test_a_name_that_nothing_can_bear_is_not_even_asked_for(look, server, 
 
 async def test_every_record_is_read_where_all_are_asked_for(look, world):
     for number in range(MOST_OBJECTS + 5):
-        world.create("changerequests", f"r-{number}", spec=render_change_request(change_request())["spec"])
+        world.create(
+            "changerequests", f"r-{number}", spec=render_change_request(change_request())["spec"]
+        )
     found = await look.look(Question(all_requests=True), timeout=10)
     assert len(found.snapshot.requests) == MOST_OBJECTS + 5

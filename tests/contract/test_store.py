@@ -28,18 +28,33 @@ def spec_of(plural, name, variant):
         case "protectedenvironments":
             return {**ENVIRONMENT, "protectFrom": ("Agents", "People", "Everyone")[variant]}
         case "changerequests":
-            asked = {"requester": Requester(KIRO, KIRO, NAMES[variant:], ()), "expires_at": NOW + variant % 2 * HOUR}
+            asked = {
+                "requester": Requester(KIRO, KIRO, NAMES[variant:], ()),
+                "expires_at": NOW + variant % 2 * HOUR,
+            }
             return render_change_request(change_request(round=variant + 1, **asked))["spec"]
         case _:
-            return {"changeRequest": NAMES[variant], "reviewer": name, "decision": "Approve", "signature": "any"}
+            return {
+                "changeRequest": NAMES[variant],
+                "reviewer": name,
+                "decision": "Approve",
+                "signature": "any",
+            }
 
 
 def shape(snapshot):
     """All of it, with the order in which things of one key came left out; what is derived is asked
     for.
     """
-    grouped = ({key: sorted(each.meta.name for each in group) for key, group in by.items()} for by in (snapshot.rounds, snapshot.approvals))
-    people = {f"{name}-{variant}": type(snapshot.directory.named(f"{name}-{variant}")) for name in NAMES for variant in range(3)}
+    grouped = (
+        {key: sorted(each.meta.name for each in group) for key, group in by.items()}
+        for by in (snapshot.rounds, snapshot.approvals)
+    )
+    people = {
+        f"{name}-{variant}": type(snapshot.directory.named(f"{name}-{variant}"))
+        for name in NAMES
+        for variant in range(3)
+    }
     return (
         snapshot.cluster,
         dict(snapshot.identities),
@@ -52,7 +67,17 @@ def shape(snapshot):
     )
 
 
-@given(st.lists(st.tuples(st.sampled_from((*OURS, "namespaces")), st.sampled_from(NAMES), st.integers(0, 2), st.booleans()), max_size=25))
+@given(
+    st.lists(
+        st.tuples(
+            st.sampled_from((*OURS, "namespaces")),
+            st.sampled_from(NAMES),
+            st.integers(0, 2),
+            st.booleans(),
+        ),
+        max_size=25,
+    )
+)
 def test_after_any_events_it_says_what_there_is(steps):
     world, followed = World(), ClusterStore("prod-eu-1")
     for document in world.listed("namespaces"):
@@ -90,12 +115,22 @@ def test_a_statement_that_its_fields_do_not_make_is_remembered():
     """No signature counts for such a request; of all others memory keeps no copy."""
     world, store = World(), ClusterStore("prod-eu-1")
     honest = change_request()
-    for document in (*world.listed("namespaces"), world.create("changerequests", "honest", spec=render_change_request(honest)["spec"])):
-        store.apply("changerequests" if "statement" in document["spec"] else "namespaces", "ADDED", document)
-    forged = render_change_request(replace(honest, statement=honest.statement.replace("payments", "staging")))["spec"]
+    for document in (
+        *world.listed("namespaces"),
+        world.create("changerequests", "honest", spec=render_change_request(honest)["spec"]),
+    ):
+        store.apply(
+            "changerequests" if "statement" in document["spec"] else "namespaces", "ADDED", document
+        )
+    forged = render_change_request(
+        replace(honest, statement=honest.statement.replace("payments", "staging"))
+    )["spec"]
     store.apply("changerequests", "ADDED", world.create("changerequests", "forged", spec=forged))
     requests = store.snapshot().requests
-    assert (requests["honest"].statement, requests["forged"].statement) == (None, forged["statement"])
+    assert (requests["honest"].statement, requests["forged"].statement) == (
+        None,
+        forged["statement"],
+    )
 
 
 def test_with_an_object_that_it_cannot_read_it_says_nothing():

@@ -86,9 +86,20 @@ async def test_thousands_are_listed_in_parts(api, server, world):
     async with Site(api, world=world).running() as site:
         known = site.state.snapshot().namespaces
         assert {f"n-{number}" for number in range(2 * MOST_OBJECTS + 1)} <= set(known)
-        lists = [asked for asked in server.asked if asked.path == NAMESPACES and "watch" not in asked.query]
-        assert [asked.query.get("continue") for asked in lists] == [None, str(MOST_OBJECTS), str(2 * MOST_OBJECTS)]
-        assert all(asked.query["limit"] == str(MOST_OBJECTS) and "resourceVersion" not in asked.query for asked in lists)
+        lists = [
+            asked
+            for asked in server.asked
+            if asked.path == NAMESPACES and "watch" not in asked.query
+        ]
+        assert [asked.query.get("continue") for asked in lists] == [
+            None,
+            str(MOST_OBJECTS),
+            str(2 * MOST_OBJECTS),
+        ]
+        assert all(
+            asked.query["limit"] == str(MOST_OBJECTS) and "resourceVersion" not in asked.query
+            for asked in lists
+        )
         world.delete("namespaces", "n-0")
         server.forgets = world.latest
         server.cut_watches()
@@ -102,9 +113,15 @@ async def test_large_objects_come_in_smaller_parts(api, server, world):
     async with Site(api, world=world).running() as site:
         known = site.state.snapshot().namespaces
         assert {f"n-{number}" for number in range(10)} <= set(known)
-        lists = [asked for asked in server.asked if asked.path == NAMESPACES and "watch" not in asked.query]
+        lists = [
+            asked
+            for asked in server.asked
+            if asked.path == NAMESPACES and "watch" not in asked.query
+        ]
         assert [int(asked.query["limit"]) for asked in lists][:5] == [250, 62, 15, 3, 6]
-        assert all(asked.headers["Accept-Encoding"] == "identity" for asked in lists), "compressed they would seem small"
+        assert all(asked.headers["Accept-Encoding"] == "identity" for asked in lists), (
+            "compressed they would seem small"
+        )
 
 
 async def test_one_part_at_a_time_is_in_memory(api, world, monkeypatch):
@@ -146,11 +163,15 @@ async def test_a_watch_that_breaks_goes_on_where_it_was(api, server, world):
             await until(lambda number=number: f"e{number}" in environments(site))
         assert environments(site) == {"e0", "e1", "e2"}
         versions = [
-            int(asked.query["resourceVersion"]) for asked in server.asked if asked.query.get("watch") and "environments" in asked.path
+            int(asked.query["resourceVersion"])
+            for asked in server.asked
+            if asked.query.get("watch") and "environments" in asked.path
         ]
         second = world.objects[path_of("protectedenvironments", "e1")]
         assert versions == sorted(versions)
-        assert versions[-1] >= int(second["metadata"]["resourceVersion"]), "the last one goes on from what was heard before it broke"
+        assert versions[-1] >= int(second["metadata"]["resourceVersion"]), (
+            "the last one goes on from what was heard before it broke"
+        )
 
 
 async def test_a_watch_that_says_nothing_and_ends_is_no_sign_of_life(api, server, world):
@@ -172,7 +193,9 @@ async def test_a_watch_that_is_too_old_lists_anew(api, server, world):
         await until(lambda: environments(site) == {"new"})
 
 
-async def test_a_watch_that_is_always_too_old_lists_ever_less_often_and_tells(api, server, world, caplog):
+async def test_a_watch_that_is_always_too_old_lists_ever_less_often_and_tells(
+    api, server, world, caplog
+):
     caplog.set_level(logging.WARNING)
     server.forgets = 10**9
     async with Site(api, world=world).running() as site:
@@ -180,13 +203,20 @@ async def test_a_watch_that_is_always_too_old_lists_ever_less_often_and_tells(ap
         server.asked.clear()
         await asyncio.sleep(1)
         await until(lambda: "too old" in site.watches.faults.get(NAMESPACES, ""))
-    lists = [asked for asked in server.asked if asked.path == NAMESPACES and "watch" not in asked.query]
+    lists = [
+        asked for asked in server.asked if asked.path == NAMESPACES and "watch" not in asked.query
+    ]
     assert len(lists) <= 20, "one in 0.05 s, the longest pause here"
     assert caplog.text.count("watching namespaces") == 1
 
 
 async def test_watches_that_end_early_are_not_opened_without_a_pause(api, server, world):
-    server.answer("watch=true", 200, b'{"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "9"}}}\n', times=10**9)
+    server.answer(
+        "watch=true",
+        200,
+        b'{"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "9"}}}\n',
+        times=10**9,
+    )
     async with Site(api, world=world).running():
         server.asked.clear()
         await asyncio.sleep(1)
@@ -216,11 +246,15 @@ async def test_after_a_gap_listeners_hear_what_differs_and_what_is_gone(api, ser
     for name in ("same", "changed", "gone"):
         world.create("namespaces", name)
     site, heard = Site(api, world=world), list[tuple[str, str]]()
-    site.watches.follow(NAMESPACES, lambda event, document: heard.append((event, document["metadata"]["name"])))
+    site.watches.follow(
+        NAMESPACES, lambda event, document: heard.append((event, document["metadata"]["name"]))
+    )
     async with site.running():
         heard.clear()
         server.silent = True
-        world.update("namespaces", "changed", lambda document: document["metadata"].update(labels={"a": "b"}))
+        world.update(
+            "namespaces", "changed", lambda document: document["metadata"].update(labels={"a": "b"})
+        )
         world.delete("namespaces", "gone")
         server.forgets = world.latest
         server.cut_watches()
@@ -228,7 +262,9 @@ async def test_after_a_gap_listeners_hear_what_differs_and_what_is_gone(api, ser
     assert heard == [("MODIFIED", "changed"), ("DELETED", "gone")]
 
 
-async def test_a_kind_that_is_not_served_is_told_once_and_asked_for_again(api, server, world, caplog):
+async def test_a_kind_that_is_not_served_is_told_once_and_asked_for_again(
+    api, server, world, caplog
+):
     caplog.set_level(logging.WARNING)
     path, heard = "/apis/example.com/v1/things", list[str]()
     server.answer(path, 404, status(404), times=3)
@@ -295,9 +331,13 @@ async def test_a_setting_that_cannot_be_read_stops_decisions_until_it_is_mended(
     async with Site(api, world=world).running() as site:
         world.create("protectedenvironments", "odd", spec={"protectFrom": "Somebody"})
         await until(lambda: "odd" in unable(site.state))
-        world.update("protectedenvironments", "odd", lambda doc: doc["spec"].update(protectFrom="Agents"))
+        world.update(
+            "protectedenvironments", "odd", lambda doc: doc["spec"].update(protectFrom="Agents")
+        )
         await until(lambda: not unable(site.state) and "odd" in environments(site))
-        world.update("protectedenvironments", "odd", lambda doc: doc["spec"].update(protectFrom="Nobody"))
+        world.update(
+            "protectedenvironments", "odd", lambda doc: doc["spec"].update(protectFrom="Nobody")
+        )
         await until(lambda: "odd" in unable(site.state))
         world.delete("protectedenvironments", "odd")
         await until(lambda: not unable(site.state))
@@ -315,7 +355,11 @@ def test_a_cluster_without_a_name_is_called_after_its_uid(given, name):
     store = ClusterStore(given)
     store.apply("namespaces", "ADDED", {"metadata": {"name": "kube-system", "uid": uid}})
     assert store.snapshot().cluster == Cluster(name, uid)
-    store.apply("namespaces", "MODIFIED", {"metadata": {"name": "kube-system", "uid": uid, "labels": {"a": "b"}}})
+    store.apply(
+        "namespaces",
+        "MODIFIED",
+        {"metadata": {"name": "kube-system", "uid": uid, "labels": {"a": "b"}}},
+    )
     assert store.snapshot().cluster.name == name
 
 
@@ -330,15 +374,21 @@ def test_a_store_without_the_cluster_cannot_say_whose_it_is():
 async def test_events_of_others_are_taken_and_what_they_missed_is_found(api, world):
     told = []
     watches = Informer(api, Time(), stale_after=3, brought=[NAMESPACES])
-    watches.follow(NAMESPACES, lambda event, document: told.append((event, document["metadata"]["name"])))
+    watches.follow(
+        NAMESPACES, lambda event, document: told.append((event, document["metadata"]["name"]))
+    )
     world.create("namespaces", "shop")
     world.create("namespaces", "gone")
     async with running(watches.run()):
         await until(lambda: NAMESPACES in watches.listed)
         told.clear()
-        watches.heard(NAMESPACES, "MODIFIED", {"metadata": {"name": "shop", "resourceVersion": "1"}})
+        watches.heard(
+            NAMESPACES, "MODIFIED", {"metadata": {"name": "shop", "resourceVersion": "1"}}
+        )
         assert told == [], "older than the list"
-        watches.heard(NAMESPACES, "MODIFIED", {"metadata": {"name": "shop", "resourceVersion": "1000000"}})
+        watches.heard(
+            NAMESPACES, "MODIFIED", {"metadata": {"name": "shop", "resourceVersion": "1000000"}}
+        )
         assert told == [("MODIFIED", "shop")]
         told.clear()
         world.delete("namespaces", "gone")
@@ -354,15 +404,24 @@ async def test_a_list_does_not_overwrite_what_was_told_meanwhile(api, world):
         name = text(document, "metadata", "name")
         told.append((event, name))
         if name == "first":
-            watches.heard(NAMESPACES, "MODIFIED", {"metadata": {"name": "second", "resourceVersion": "1000000"}})
-            watches.heard(NAMESPACES, "ADDED", {"metadata": {"name": "third", "resourceVersion": "1000001"}})
+            watches.heard(
+                NAMESPACES,
+                "MODIFIED",
+                {"metadata": {"name": "second", "resourceVersion": "1000000"}},
+            )
+            watches.heard(
+                NAMESPACES, "ADDED", {"metadata": {"name": "third", "resourceVersion": "1000001"}}
+            )
 
     watches.follow(NAMESPACES, hear)
     world.create("namespaces", "first")
     world.create("namespaces", "second")
     async with running(watches.run()):
         await until(lambda: NAMESPACES in watches.listed)
-        assert [event for event in told if event[1] in ("second", "third")] == [("MODIFIED", "second"), ("ADDED", "third")]
+        assert [event for event in told if event[1] in ("second", "third")] == [
+            ("MODIFIED", "second"),
+            ("ADDED", "third"),
+        ]
 
 
 async def test_who_writes_by_the_state_waits_for_labels_that_are_newly_selected(api, server, world):
@@ -372,7 +431,11 @@ async def test_who_writes_by_the_state_waits_for_labels_that_are_newly_selected(
     async with running(watches.run()):
         await until(lambda: len(watches.ages()) == 6)
         server.answer(NAMESPACES, 429, status(429), times=3)
-        world.create("protectedenvironments", "gold", spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {"new": "key"}}}})
+        world.create(
+            "protectedenvironments",
+            "gold",
+            spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {"new": "key"}}}},
+        )
         await until(lambda: len(watches.ages()) == 5)
         assert "namespaces are not synced" in unable(state)
         await until(lambda: len(watches.ages()) == 6)
@@ -382,7 +445,11 @@ async def test_who_writes_by_the_state_waits_for_labels_that_are_newly_selected(
 async def test_of_some_collections_only_metadata_is_fetched(api, server, world):
     world.create("persistentvolumeclaims", "old", namespace="shop", spec={})
     watches, heard = Informer(api, Time(), stale_after=30), list[str]()
-    watches.follow("/api/v1/persistentvolumeclaims", lambda _, claim: heard.append(claim["metadata"]["name"]), metadata=True)
+    watches.follow(
+        "/api/v1/persistentvolumeclaims",
+        lambda _, claim: heard.append(claim["metadata"]["name"]),
+        metadata=True,
+    )
     async with running(watches.run()):
         await until(lambda: server.watching == 1)
         world.create("persistentvolumeclaims", "new", namespace="shop", spec={})

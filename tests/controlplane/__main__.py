@@ -14,8 +14,14 @@ from tests.controlplane.progress import Progress
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.controlplane", description=__doc__)
     parser.add_argument("command", choices=["up", "down", "logs", "build", "where"])
-    parser.add_argument("--cluster", default=os.environ.get("CLUSTER") or "local", help="local (default) or kind; down takes what is up")
-    parser.add_argument("--bare", action="store_true", help="up: the cluster and its people, without Countersign")
+    parser.add_argument(
+        "--cluster",
+        default=os.environ.get("CLUSTER") or "local",
+        help="local (default) or kind; down takes what is up",
+    )
+    parser.add_argument(
+        "--bare", action="store_true", help="up: the cluster and its people, without Countersign"
+    )
     arguments = parser.parse_args()
     try:
         run(arguments.command, arguments.cluster, bare=arguments.bare)
@@ -33,7 +39,9 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
     match command:
         case "up":
             kind = state.kind_of(cluster)
-            progress.say(f"Starting a {kind} cluster {'without' if bare else 'with'} Countersign in {layout.state}")
+            progress.say(
+                f"Starting a {kind} cluster {'without' if bare else 'with'} Countersign in {layout.state}"
+            )
             up.up(layout, kind, progress, bare=bare)
             progress.say("" if bare else up.summary(layout, kind))
         case "down":
@@ -42,7 +50,11 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
             Cluster.current(layout).collect_logs()
             progress.say("\n".join(str(file) for file in sorted(layout.logs.glob("*.*"))))
         case "build":
-            names = binaries.LOCAL_CLUSTER if state.kind_of(cluster) == "local" else binaries.KIND_CLUSTER
+            names = (
+                binaries.LOCAL_CLUSTER
+                if state.kind_of(cluster) == "local"
+                else binaries.KIND_CLUSTER
+            )
             binaries.ensure(names, progress)
         case _:
             progress.say(str(binaries.home(binaries.KUBERNETES)))

@@ -35,7 +35,9 @@ _GROUPS = {
     "coordination.k8s.io/v1": "leases",
     "authorization.k8s.io/v1": "selfsubjectaccessreviews subjectaccessreviews",
 }
-_VERSIONS = {resource: version for version, resources in _GROUPS.items() for resource in resources.split()}
+_VERSIONS = {
+    resource: version for version, resources in _GROUPS.items() for resource in resources.split()
+}
 _PATCHES = {
     "merge": "application/merge-patch+json",
     "json": "application/json-patch+json",
@@ -44,7 +46,13 @@ _PATCHES = {
 _APPLY = "application/apply-patch+yaml"
 
 
-def path(resource: str, name: str | None = None, *, namespace: str | None = None, subresource: str | None = None) -> str:
+def path(
+    resource: str,
+    name: str | None = None,
+    *,
+    namespace: str | None = None,
+    subresource: str | None = None,
+) -> str:
     """The URL path of a resource by its plural: path("pods", "x", namespace="n"),
     path("changerequests", name).
 
@@ -54,7 +62,11 @@ def path(resource: str, name: str | None = None, *, namespace: str | None = None
     version = _VERSIONS[resource]
     parts = ["apis" if "/" in version else "api", version]
     parts += ["namespaces", namespace] if namespace else []
-    parts += [resource, *([urllib.parse.quote(name, safe=":")] if name else []), *([subresource] if subresource else [])]
+    parts += [
+        resource,
+        *([urllib.parse.quote(name, safe=":")] if name else []),
+        *([subresource] if subresource else []),
+    ]
     return "/" + "/".join(parts)
 
 
@@ -78,7 +90,10 @@ class Answer:
     @property
     def causes(self) -> dict[str, str]:
         """A refusal's facts for machines."""
-        return {cause.get("reason", ""): cause.get("message", "") for cause in (self.body.get("details") or {}).get("causes") or []}
+        return {
+            cause.get("reason", ""): cause.get("message", "")
+            for cause in (self.body.get("details") or {}).get("causes") or []
+        }
 
     @property
     def outcome(self) -> str:
@@ -90,7 +105,9 @@ class Answer:
 
         That of a setting passes, with a warning.
         """
-        return self.outcome == "DryRun" or any("countersign: DRY RUN" in each for each in self.warnings)
+        return self.outcome == "DryRun" or any(
+            "countersign: DRY RUN" in each for each in self.warnings
+        )
 
     @property
     def fault(self) -> str:
@@ -149,7 +166,11 @@ class Api:
         headers = {"Authorization": f"Bearer {credentials.token}"} if credentials.token else {}
         self.user = credentials.user
         self._client = httpx.Client(
-            base_url=credentials.server.url, verify=_tls(credentials), headers=headers, timeout=timeout, trust_env=False
+            base_url=credentials.server.url,
+            verify=_tls(credentials),
+            headers=headers,
+            timeout=timeout,
+            trust_env=False,
         )
 
     def __enter__(self) -> Self:
@@ -176,8 +197,14 @@ class Api:
         """
         sent = {"Content-Type": content_type or "application/json"} if body is not None else {}
         content = body if body is None or isinstance(body, bytes) else json.dumps(body)
-        response = self._client.request(method, url, content=content, params=params, headers=sent | (headers or {}))
-        return Answer(response.status_code, _decoded(response), [_warning(text) for text in response.headers.get_list("warning")])
+        response = self._client.request(
+            method, url, content=content, params=params, headers=sent | (headers or {})
+        )
+        return Answer(
+            response.status_code,
+            _decoded(response),
+            [_warning(text) for text in response.headers.get_list("warning")],
+        )
 
     def text(self, url: str) -> str:
         """GET of something that is not JSON.
@@ -187,7 +214,9 @@ class Api:
         """
         return self._client.get(url).raise_for_status().text
 
-    def _demand(self, method: str, url: str, body: Any, params: Json, content_type: str | None = None) -> Json:
+    def _demand(
+        self, method: str, url: str, body: Any, params: Json, content_type: str | None = None
+    ) -> Json:
         answer = self.request(method, url, body, params, content_type)
         if not answer.ok:
             raise ApiError(answer, f"{method} {url} as {self.user}")
@@ -212,7 +241,9 @@ class Api:
 
     def apply(self, url: str, body: Json, **params: Any) -> Json:
         """Server-side apply of one object, as the field manager `harness`, conflicts overruled."""
-        return self._demand("PATCH", url, body, {"fieldManager": "harness", "force": "true", **params}, _APPLY)
+        return self._demand(
+            "PATCH", url, body, {"fieldManager": "harness", "force": "true", **params}, _APPLY
+        )
 
     def delete(self, url: str, body: Json | None = None, **params: Any) -> Json:
         return self._demand("DELETE", url, body, params)
@@ -223,7 +254,9 @@ class Api:
         Raises:
             httpx.HTTPError
         """
-        with self._client.stream("GET", url, params={"watch": "true", "resourceVersion": version}) as response:
+        with self._client.stream(
+            "GET", url, params={"watch": "true", "resourceVersion": version}
+        ) as response:
             for line in response.iter_lines():
                 yield json.loads(line)
 

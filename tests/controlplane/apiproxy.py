@@ -94,7 +94,10 @@ class ApiProxy:
         """One request. Where the client or the API server has gone, the other side sees it by the
         closing.
         """
-        with contextlib.suppress(OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError), self._closing(writer):
+        with (
+            contextlib.suppress(OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError),
+            self._closing(writer),
+        ):
             head = await reader.readuntil(b"\r\n\r\n")
             host, port = self._upstream.hostname, self._upstream.port
             answers, upstream = await asyncio.open_connection(host, port, ssl=self._to_upstream)
@@ -102,7 +105,11 @@ class ApiProxy:
                 upstream.write(head.replace(b"\r\n", b"\r\nConnection: close\r\n", 1))
                 sending = asyncio.create_task(_pump(reader, upstream))
                 try:
-                    await self._answer(answers, writer, is_watch=b"watch=true" in head.partition(b"\r\n")[0].lower())
+                    await self._answer(
+                        answers,
+                        writer,
+                        is_watch=b"watch=true" in head.partition(b"\r\n")[0].lower(),
+                    )
                 finally:
                     sending.cancel()
 
@@ -115,7 +122,9 @@ class ApiProxy:
             self._open.discard(writer)
             writer.close()
 
-    async def _answer(self, answers: asyncio.StreamReader, client: asyncio.StreamWriter, *, is_watch: bool) -> None:
+    async def _answer(
+        self, answers: asyncio.StreamReader, client: asyncio.StreamWriter, *, is_watch: bool
+    ) -> None:
         """What comes back passes only while nothing is frozen, and so does the end of it."""
         while True:
             data = await answers.read(CHUNK)

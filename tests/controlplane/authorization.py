@@ -24,7 +24,10 @@ CONFIG_MAP = "countersign-authorizer"
 ON_A_NODE = "/etc/kubernetes/countersign"
 # seconds; at once as a rule, a minute where a mount passes on no events (reload.go).
 LOADED_WITHIN = 75.0
-_LOADED = re.compile(r'^apiserver_authorization_config_controller_last_config_info\{.*hash="sha256:([0-9a-f]{64})"', re.MULTILINE)
+_LOADED = re.compile(
+    r'^apiserver_authorization_config_controller_last_config_info\{.*hash="sha256:([0-9a-f]{64})"',
+    re.MULTILINE,
+)
 
 
 def prepare(folder: Path) -> Path:
@@ -54,7 +57,10 @@ class Authorization:
             data = answer.body.get("data") or {} if answer.ok else {}
             return data.keys() == {CONFIGURATION, KUBECONFIG} and naming in data[CONFIGURATION]
 
-        waiting.until(there, f"the operator was to fill the ConfigMap {CONFIG_MAP} (with {naming or 'its files'})")
+        waiting.until(
+            there,
+            f"the operator was to fill the ConfigMap {CONFIG_MAP} (with {naming or 'its files'})",
+        )
         # first: it is read when the other one changes.
         write(self.folder / KUBECONFIG, data[KUBECONFIG], mode=0o644)
         self._load(data[CONFIGURATION])

@@ -28,7 +28,12 @@ KUBERNETES_VERSION = "v1.36.3"
 STRIPPED = "-s -w"
 # CGO_ENABLED as in every other build of these modules: another setting is another compiler cache,
 # and ten more minutes.
-BUILD_ENVIRONMENT = {"CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local", "GOWORK": "off"}
+BUILD_ENVIRONMENT = {
+    "CGO_ENABLED": "0",
+    "GOFLAGS": "-mod=readonly -buildvcs=false",
+    "GOTOOLCHAIN": "local",
+    "GOWORK": "off",
+}
 
 
 def _stamped(version: str) -> str:
@@ -52,7 +57,9 @@ class Tool:
     @property
     def made_as(self) -> str:
         """What Go calls the program: the last part of its package's path that is no version."""
-        return re.sub(r"/v\d+$", "", self.package).rpartition("/")[2] + (".test" if self.name.endswith(".test") else "")
+        return re.sub(r"/v\d+$", "", self.package).rpartition("/")[2] + (
+            ".test" if self.name.endswith(".test") else ""
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +95,10 @@ MODULES = (KUBERNETES, HELM, CONFORMANCE)
 _SERVERS = ("kube-apiserver", "kube-controller-manager")
 # By KUBERNETES_VERSION, these replace those of KUBERNETES. Always compiled.
 NEWER = {
-    minor: Module(f"kubernetes-{minor}", tuple(Tool(name, f"k8s.io/kubernetes/cmd/{name}", _stamped(version)) for name in _SERVERS))
+    minor: Module(
+        f"kubernetes-{minor}",
+        tuple(Tool(name, f"k8s.io/kubernetes/cmd/{name}", _stamped(version)) for name in _SERVERS),
+    )
     for minor, version in (("1.37", "v1.37.2"), ("1.38", "v1.38.0-rc.0"))
 }
 LOCAL_CLUSTER = ("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm")
@@ -109,7 +119,10 @@ def digest(module: Module, target: str) -> str:
 
 def home(module: Module) -> Path:
     """The folder of this module's binaries in the cache."""
-    return cache.folder() / f"{module.name}-{digest(module, f'{platform.system()}-{platform.machine()}'.lower())}"
+    return (
+        cache.folder()
+        / f"{module.name}-{digest(module, f'{platform.system()}-{platform.machine()}'.lower())}"
+    )
 
 
 def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
@@ -130,7 +143,9 @@ def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
         case "" | "1.36":
             pass
         case minor if minor in NEWER:
-            found |= _built(NEWER[minor], [tool for tool in NEWER[minor].tools if tool.name in wanted], progress)
+            found |= _built(
+                NEWER[minor], [tool for tool in NEWER[minor].tools if tool.name in wanted], progress
+            )
         case other:
             raise HarnessError(
                 f"KUBERNETES_VERSION is {other}. Choose 1.36 (the default), {' or '.join(NEWER)}; others run on kind, by KIND_NODE_IMAGE."
@@ -152,20 +167,31 @@ def _soonest(names: list[str], progress: Progress) -> dict[str, Path]:
     try:
         return found | downloads.ensure([name for name in names if name not in found], progress)
     except DownloadFailed as error:
-        progress.say(f"  {error}\n  Compiling instead: once, for up to a quarter of an hour on two cores.")
+        progress.say(
+            f"  {error}\n  Compiling instead: once, for up to a quarter of an hour on two cores."
+        )
     found = _cached(names)
     return found | _compiled([name for name in names if name not in found], progress)
 
 
 def _cached(names: Iterable[str]) -> dict[str, Path]:
-    compiled = {tool.name: home(module) / "bin" / tool.name for module in MODULES for tool in module.tools}
-    places = [(name, place) for name in names for place in (downloads.place(name), compiled[name]) if place]
+    compiled = {
+        tool.name: home(module) / "bin" / tool.name for module in MODULES for tool in module.tools
+    }
+    places = [
+        (name, place)
+        for name in names
+        for place in (downloads.place(name), compiled[name])
+        if place
+    ]
     return {name: place for name, place in places if place.exists()}
 
 
 def _in_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]:
     paths = {name: folder / name for name in names}
-    missing = [name for name, path in paths.items() if not os.access(path, os.X_OK) or not path.is_file()]
+    missing = [
+        name for name, path in paths.items() if not os.access(path, os.X_OK) or not path.is_file()
+    ]
     if missing:
         raise HarnessError(
             f"KUBERNETES_BINARIES is {folder}, which has no executable {', '.join(missing)}. "
@@ -188,7 +214,10 @@ def _built(module: Module, tools: list[Tool], progress: Progress) -> Mapping[str
         return paths
     cache.require_space(cache.folder())
     go = gotoolchain.find(progress, module.go)
-    with lock(folder.with_suffix(".lock"), lambda: progress.say(f"  waiting for another process that builds {module.name}")):
+    with lock(
+        folder.with_suffix(".lock"),
+        lambda: progress.say(f"  waiting for another process that builds {module.name}"),
+    ):
         if missing := [tool for tool in tools if not paths[tool.name].exists()]:
             with progress.step(f"compiling {module.name} (once)") as step:
                 _compile(go, module, missing, step)
@@ -207,11 +236,21 @@ def _compile(go: Path, module: Module, tools: list[Tool], step: Step) -> None:
     flags = [flag for tool in tools for flag in ("-ldflags", f"{tool.package}={tool.linker_flags}")]
     verb = ("test", "-c") if tools[0].name.endswith(".test") else ("build",)
     log = unfinished / "log"
-    where: Mapping[str, Any] = {"cwd": module.source, "env": {**_compiler_memory(), **os.environ, **BUILD_ENVIRONMENT}}
-    listed = subprocess.run([go, "list", "-deps", *packages], **where, capture_output=True, check=False)
+    where: Mapping[str, Any] = {
+        "cwd": module.source,
+        "env": {**_compiler_memory(), **os.environ, **BUILD_ENVIRONMENT},
+    }
+    listed = subprocess.run(
+        [go, "list", "-deps", *packages], **where, capture_output=True, check=False
+    )
     wanted = len(listed.stdout.splitlines())
     command = ["nice", go, *verb, "-v", *flags, "-o", f"{unfinished}/", *packages]
-    with log.open("wb") as output, subprocess.Popen(command, **where, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as build:
+    with (
+        log.open("wb") as output,
+        subprocess.Popen(
+            command, **where, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+        ) as build,
+    ):
         while build.poll() is None:
             step.note = f"{len(log.read_bytes().splitlines())} of {wanted} packages"
             with suppress(subprocess.TimeoutExpired):

@@ -32,7 +32,11 @@ def merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
     result = dict(base)
     for key, value in over.items():
         below = result.get(key)
-        result[key] = merged(below, value) if isinstance(below, Mapping) and isinstance(value, Mapping) else value
+        result[key] = (
+            merged(below, value)
+            if isinstance(below, Mapping) and isinstance(value, Mapping)
+            else value
+        )
     return result
 
 
@@ -46,10 +50,17 @@ def values(layout: Layout) -> dict[str, Any]:
 
 
 def run_helm(
-    helm: Path, layout: Layout, user: str, *arguments: str | Path, values: Mapping[str, Any] | None = None, timeout: float = 300
+    helm: Path,
+    layout: Layout,
+    user: str,
+    *arguments: str | Path,
+    values: Mapping[str, Any] | None = None,
+    timeout: float = 300,
 ) -> subprocess.CompletedProcess[str]:
     """`values` go in by stdin."""
-    homes = {f"HELM_{name}_HOME": str(layout.state / "helm") for name in ("CACHE", "CONFIG", "DATA")}
+    homes = {
+        f"HELM_{name}_HOME": str(layout.state / "helm") for name in ("CACHE", "CONFIG", "DATA")
+    }
     given = [] if values is None else ["--values", "-"]
     return subprocess.run(
         [helm, *arguments, "--kubeconfig", layout.user(user), *given],
@@ -71,10 +82,20 @@ def install(layout: Layout, helm: Path, wanted: Mapping[str, Any]) -> None:
     """
     _forget_interrupted(layout)
     write_json(layout.values_file, wanted)
-    arguments = ("upgrade", "--install", RELEASE, CHART, "--namespace", NAMESPACE, "--create-namespace")
+    arguments = (
+        "upgrade",
+        "--install",
+        RELEASE,
+        CHART,
+        "--namespace",
+        NAMESPACE,
+        "--create-namespace",
+    )
     answer = run_helm(helm, layout, "admin", *arguments, values=wanted)
     if answer.returncode != 0:
-        raise HarnessError(f"helm upgrade --install {RELEASE} failed:\n{last_lines(answer.stdout + answer.stderr)}")
+        raise HarnessError(
+            f"helm upgrade --install {RELEASE} failed:\n{last_lines(answer.stdout + answer.stderr)}"
+        )
 
 
 def define(admin: Api) -> None:
@@ -83,7 +104,9 @@ def define(admin: Api) -> None:
     for body in bodies:
         create_if_absent(admin, path("customresourcedefinitions"), body)
     served = [path(body["spec"]["names"]["plural"]) for body in bodies]
-    waiting.until(lambda: all(admin.request("GET", url).ok for url in served), "our kinds were to be served")
+    waiting.until(
+        lambda: all(admin.request("GET", url).ok for url in served), "our kinds were to be served"
+    )
 
 
 def _forget_interrupted(layout: Layout) -> None:
@@ -92,7 +115,10 @@ def _forget_interrupted(layout: Layout) -> None:
     """
     secrets = path("secrets", namespace=NAMESPACE)
     with Api(kubeconfig.load(layout.kubeconfig)) as admin:
-        for secret in admin.list(secrets, labelSelector=f"owner=helm,name={RELEASE},status in (pending-install,pending-upgrade)"):
+        for secret in admin.list(
+            secrets,
+            labelSelector=f"owner=helm,name={RELEASE},status in (pending-install,pending-upgrade)",
+        ):
             admin.delete(f"{secrets}/{secret['metadata']['name']}")
 
 
@@ -105,7 +131,11 @@ def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -
     Raises:
         StartFailed: with what stands in the way
     """
-    waiting.until_nothing(lambda: _unregistered(admin) or _unguarded(agent), "Countersign was to come into force", timeout=timeout)
+    waiting.until_nothing(
+        lambda: _unregistered(admin) or _unguarded(agent),
+        "Countersign was to come into force",
+        timeout=timeout,
+    )
 
 
 def wait_held(agent: Api, role: str | None) -> None:
@@ -120,7 +150,11 @@ def wait_held(agent: Api, role: str | None) -> None:
 
     def obstacle() -> str:
         found = _unguarded(agent)
-        return "" if role not in (AGENT_ROLE, ADMIN_ROLE) and "cannot delete resource" in found else found
+        return (
+            ""
+            if role not in (AGENT_ROLE, ADMIN_ROLE) and "cannot delete resource" in found
+            else found
+        )
 
     waiting.until_nothing(obstacle, f"the agent {agent.user} was to be held", timeout=15)
 

@@ -17,7 +17,16 @@ import httpx
 from tests.controlplane import chart, state, up, waiting
 from tests.controlplane.api import Answer, Json, path
 from tests.controlplane.errors import HarnessError
-from tests.controlplane.objects import MERGE, NOTED, PROTECTED, approval, claim, condition, manifest, unique
+from tests.controlplane.objects import (
+    MERGE,
+    NOTED,
+    PROTECTED,
+    approval,
+    claim,
+    condition,
+    manifest,
+    unique,
+)
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.people import APPROVE, REJECT, Key
 from tests.controlplane.progress import Progress
@@ -49,7 +58,14 @@ class Cluster(Running):
 
     # --- things to lose -----------------------------------------------------------------------
 
-    def namespace(self, word: str = "payments", labels: Mapping[str, str] | None = None, *, user: str = "admin", name: str = "") -> str:
+    def namespace(
+        self,
+        word: str = "payments",
+        labels: Mapping[str, str] | None = None,
+        *,
+        user: str = "admin",
+        name: str = "",
+    ) -> str:
         name = name or unique(word)
         self.api_as(user).create(path("namespaces"), manifest("Namespace", name, labels=labels))
         return name
@@ -65,7 +81,9 @@ class Cluster(Running):
         self.api.create(path("services", namespace=namespace), manifest("Service", "front", spec))
 
     @contextlib.contextmanager
-    def protected(self, word: str = "environment", *, protect_from: str = "Agents", **approvals: Any) -> Iterator[str]:
+    def protected(
+        self, word: str = "environment", *, protect_from: str = "Agents", **approvals: Any
+    ) -> Iterator[str]:
         """An environment over the namespaces that bear its label, in force on entry.
 
         Returns its name.
@@ -83,9 +101,15 @@ class Cluster(Running):
                 return any(name in record["environments"] for record in self.decisions_about(probe))
 
             waiting.until(known, f"the webhook was to know the environment {name}")
-            waiting.until(lambda: self.condition(url, "InForce")["status"] == "True", f"the API server was to be told of {name}")
+            waiting.until(
+                lambda: self.condition(url, "InForce")["status"] == "True",
+                f"the API server was to be told of {name}",
+            )
             if protect_from != "Agents":
-                waiting.refused(lambda: self.delete_namespace("admin", probe, dry_run=True), f"a deletion in {name}")
+                waiting.refused(
+                    lambda: self.delete_namespace("admin", probe, dry_run=True),
+                    f"a deletion in {name}",
+                )
             yield name
         finally:
             self.remove(url)
@@ -113,9 +137,19 @@ class Cluster(Running):
     # --- asking -------------------------------------------------------------------------------
 
     def send(
-        self, user: str, method: str, url: str, body: Any = None, kind: str | None = None, *, dry_run: bool = False, **params: str
+        self,
+        user: str,
+        method: str,
+        url: str,
+        body: Any = None,
+        kind: str | None = None,
+        *,
+        dry_run: bool = False,
+        **params: str,
     ) -> Answer:
-        return self.api_as(user).request(method, url, body, params | ({"dryRun": "All"} if dry_run else {}), kind)
+        return self.api_as(user).request(
+            method, url, body, params | ({"dryRun": "All"} if dry_run else {}), kind
+        )
 
     def delete(self, user: str, url: str, *, dry_run: bool = False) -> Answer:
         return self.send(user, "DELETE", url, dry_run=dry_run)
@@ -128,10 +162,16 @@ class Cluster(Running):
         return self.send(user, "PATCH", url, body, MERGE, dry_run=dry_run)
 
     def helm(
-        self, user: str, *arguments: str | Path, values: Mapping[str, Any] | None = None, timeout: float = 300
+        self,
+        user: str,
+        *arguments: str | Path,
+        values: Mapping[str, Any] | None = None,
+        timeout: float = 300,
     ) -> subprocess.CompletedProcess[str]:
         """The real helm; `values` go in by stdin."""
-        return chart.run_helm(self.paths.bin / "helm", self.paths, user, *arguments, values=values, timeout=timeout)
+        return chart.run_helm(
+            self.paths.bin / "helm", self.paths, user, *arguments, values=values, timeout=timeout
+        )
 
     def review(self, review: Json) -> Answer:
         """Posts to the webhook as anybody with network reach could; on kind through the API
@@ -151,7 +191,15 @@ class Cluster(Running):
         return who if isinstance(who, Person) else Person(who, who, {"main": self.paths.ssh / who})
 
     def bring(
-        self, request: str, who: str | Person, signature: str, *, by: str = "", reject: str = "", name: str = "", dry_run: bool = False
+        self,
+        request: str,
+        who: str | Person,
+        signature: str,
+        *,
+        by: str = "",
+        reject: str = "",
+        name: str = "",
+        dry_run: bool = False,
     ) -> Answer:
         """Creates an Approval, or a rejection for this reason, that says it is this person's.
 
@@ -161,7 +209,15 @@ class Cluster(Running):
         body = approval(request, person.name, signature, reject=reject, name=name)
         return self.send(by or person.user, "POST", path("approvals"), body, dry_run=dry_run)
 
-    def sign_off(self, request: str, who: str | Person = "bob", *, key: str | None = None, reject: str = "", name: str = "") -> Answer:
+    def sign_off(
+        self,
+        request: str,
+        who: str | Person = "bob",
+        *,
+        key: str | None = None,
+        reject: str = "",
+        name: str = "",
+    ) -> Answer:
         """As people do it: read the statement, sign it, create the Approval."""
         text = self.request(request)["statement"]
         signature = self.signature(self.person(who).key(key), text, REJECT if reject else APPROVE)
@@ -199,7 +255,11 @@ class Cluster(Running):
 
     def wait_for(self, request: str, outcome: str) -> Json:
         """Until the operator shows this outcome; returns the status."""
-        return self.wait_for_status(request, lambda status: "message" in status and status["outcome"] == outcome, f"outcome {outcome}")
+        return self.wait_for_status(
+            request,
+            lambda status: "message" in status and status["outcome"] == outcome,
+            f"outcome {outcome}",
+        )
 
     def wait_for_status(self, request: str, holds: Callable[[Json], bool], what: str) -> Json:
         status: Json = {}
@@ -209,7 +269,12 @@ class Cluster(Running):
             status.update(self.api.get(path("changerequests", request)).get("status", {}))
             return holds(status)
 
-        waiting.until(shown, f"{request} was to show {what}", timeout=60, explain=lambda: f"    its status: {status}")
+        waiting.until(
+            shown,
+            f"{request} was to show {what}",
+            timeout=60,
+            explain=lambda: f"    its status: {status}",
+        )
         return status
 
     def noticed(self) -> Callable[[], bool]:
@@ -228,23 +293,30 @@ class Cluster(Running):
         """
         url = path("namespaces", namespace)
         waiting.until(
-            lambda: self.api.get(url)["metadata"].get("labels", {}).get(PROTECTED) == level, f"{namespace} was to be labelled {level}"
+            lambda: self.api.get(url)["metadata"].get("labels", {}).get(PROTECTED) == level,
+            f"{namespace} was to be labelled {level}",
         )
 
     def events(self, name: str, reason: str = "") -> list[Json]:
         """The Events on an object of the cluster: they lie in `default`."""
-        found = self.api.list(path("events", namespace="default"), fieldSelector=f"involvedObject.name={name}")
+        found = self.api.list(
+            path("events", namespace="default"), fieldSelector=f"involvedObject.name={name}"
+        )
         return [event for event in found if reason in ("", event["reason"])]
 
     def decisions_about(self, target: str) -> list[Json]:
         """What the webhook recorded about objects of this name; what the authorizer denied is about
         none.
         """
-        return [record for record in self.decisions() if record.get("target", {}).get("name") == target]
+        return [
+            record for record in self.decisions() if record.get("target", {}).get("name") == target
+        ]
 
     def decided(self, what: str, matches: Callable[[Json], bool]) -> Json:
         """The newest decision of that kind."""
-        return _newest(lambda: [record for record in self.decisions() if "decision" in record], what, matches)
+        return _newest(
+            lambda: [record for record in self.decisions() if "decision" in record], what, matches
+        )
 
     def audited(self, what: str, matches: Callable[[Json], bool]) -> Json:
         """The newest audit event of that kind."""
@@ -252,7 +324,11 @@ class Cluster(Running):
 
     def received(self) -> float:
         """How many requests have reached the webhook, over all its replicas."""
-        counted = [line for line in self.webhook_metrics().splitlines() if line.startswith("countersign_webhook_requests_total")]
+        counted = [
+            line
+            for line in self.webhook_metrics().splitlines()
+            if line.startswith("countersign_webhook_requests_total")
+        ]
         return sum(float(line.split()[-1]) for line in counted)
 
     def guards(self) -> set[str]:
@@ -260,8 +336,16 @@ class Cluster(Running):
 
         Below Kubernetes 1.36 some of it is not served.
         """
-        served = [each["name"] for each in self.api.get("/apis/admissionregistration.k8s.io/v1")["resources"] if "/" not in each["name"]]
-        names = {f"{kind}/{each['metadata']['name']}" for kind in served for each in self.api.list(path(kind))}
+        served = [
+            each["name"]
+            for each in self.api.get("/apis/admissionregistration.k8s.io/v1")["resources"]
+            if "/" not in each["name"]
+        ]
+        names = {
+            f"{kind}/{each['metadata']['name']}"
+            for kind in served
+            for each in self.api.list(path(kind))
+        }
         return {name for name in names if "/countersign" in name}
 
 

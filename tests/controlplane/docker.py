@@ -15,7 +15,14 @@ BASE_VARIABLE = "PYTHON_BASE_IMAGE"
 
 
 def run(*arguments: str | Path, timeout: float = 600) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(["docker", *arguments], capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=timeout, check=False)
+    return subprocess.run(
+        ["docker", *arguments],
+        capture_output=True,
+        text=True,
+        stdin=subprocess.DEVNULL,
+        timeout=timeout,
+        check=False,
+    )
 
 
 def require() -> None:
@@ -53,7 +60,12 @@ def build_image(tag: str) -> str:
     with_buildx = run("buildx", "version").returncode == 0
     env = {**os.environ, "DOCKER_BUILDKIT": "1" if with_buildx else "0", "PYTHON": sys.executable}
     answer = subprocess.run(
-        [ROOT / "deploy" / "build-image", image], env=env, capture_output=True, text=True, stdin=subprocess.DEVNULL, check=False
+        [ROOT / "deploy" / "build-image", image],
+        env=env,
+        capture_output=True,
+        text=True,
+        stdin=subprocess.DEVNULL,
+        check=False,
     )
     if answer.returncode != 0:
         raise HarnessError(
@@ -61,7 +73,11 @@ def build_image(tag: str) -> str:
             f"If its base image cannot be pulled here, name another one (a Debian with Python 3.11) in {BASE_VARIABLE}."
         )
     # Newest first. Each edit of the code makes an image of 200 MB.
-    tags = [tag for tag in run("images", REPOSITORY, "--format", "{{.Tag}}").stdout.split() if tag.startswith(TAG_PREFIX)]
+    tags = [
+        tag
+        for tag in run("images", REPOSITORY, "--format", "{{.Tag}}").stdout.split()
+        if tag.startswith(TAG_PREFIX)
+    ]
     for old in tags[3:]:
         run("image", "rm", f"{REPOSITORY}:{old}")
     return image

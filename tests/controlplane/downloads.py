@@ -38,8 +38,14 @@ RELEASES = {
 DIGESTS = {
     ("kube-apiserver", "amd64"): "1f217d397234a6d065da663c6e086fdb02c0f0de97a0758ff3e6f3956f4ef8ab",
     ("kube-apiserver", "arm64"): "16001b9d35d23634c361a1e2b7b0fc7abe186984af697ef7a869c8c8cded78b7",
-    ("kube-controller-manager", "amd64"): "7edfe976d5a06c7a702d653e914095f4a732a04bb2139115b6a6eba6a9b781c7",
-    ("kube-controller-manager", "arm64"): "27868a5c822824945b93f2d8a724a5dcd99affc68b47230ae766bff8795bbb84",
+    (
+        "kube-controller-manager",
+        "amd64",
+    ): "7edfe976d5a06c7a702d653e914095f4a732a04bb2139115b6a6eba6a9b781c7",
+    (
+        "kube-controller-manager",
+        "arm64",
+    ): "27868a5c822824945b93f2d8a724a5dcd99affc68b47230ae766bff8795bbb84",
     ("kubectl", "amd64"): "ebbd080e7c2e275093b55915722043257eb24004363e20acb3c4d71919f88336",
     ("kubectl", "arm64"): "3d86f24401c41ae5a46ac50eef8865fe891d3647d324a0836f6c63757a126e62",
     ("etcd", "amd64"): "cf9cfe91a4856cb90eed9c99e6aee4b708db2c7888b88a6f116281f04b0ea693",
@@ -71,10 +77,15 @@ def ensure(names: Collection[str], progress: Progress) -> dict[str, Path]:
     for name in sorted(names, key=[*RELEASES, *names].index):
         finished = place(name)
         if finished is None:
-            raise DownloadFailed(f"{name} is not released for {platform.system()} on {platform.machine()}")
+            raise DownloadFailed(
+                f"{name} is not released for {platform.system()} on {platform.machine()}"
+            )
         if not finished.exists():
             cache.require_space(finished.parent)
-            with lock(finished.parent, lambda: progress.say("  waiting for another process that downloads it")):
+            with lock(
+                finished.parent,
+                lambda: progress.say("  waiting for another process that downloads it"),
+            ):
                 if not finished.exists():
                     _download(name, finished, progress)
         found[name] = finished
@@ -103,7 +114,9 @@ def _download(name: str, finished: Path, progress: Progress) -> None:
             received.replace(finished)
     # Httpx knows no such proxy, or lacks a package for it.
     except (httpx.HTTPError, ImportError, ValueError) as error:
-        raise DownloadFailed(f"{url} cannot be downloaded: {str(error) or type(error).__name__}") from error
+        raise DownloadFailed(
+            f"{url} cannot be downloaded: {str(error) or type(error).__name__}"
+        ) from error
     finally:
         received.unlink(missing_ok=True)
 
@@ -115,9 +128,14 @@ def _receive(url: str, file: Path, step: Step) -> str:
     digest = hashlib.sha256()
     # Unchanged on the way: digests are those of the published bytes.
     headers = {"Accept-Encoding": "identity"}
-    with httpx.stream("GET", url, headers=headers, follow_redirects=True, timeout=TIMEOUT) as answer, file.open("wb") as output:
+    with (
+        httpx.stream("GET", url, headers=headers, follow_redirects=True, timeout=TIMEOUT) as answer,
+        file.open("wb") as output,
+    ):
         if not answer.is_success:
-            raise DownloadFailed(f"{url} cannot be downloaded: {answer.status_code} {answer.reason_phrase}")
+            raise DownloadFailed(
+                f"{url} cannot be downloaded: {answer.status_code} {answer.reason_phrase}"
+            )
         size = int(answer.headers.get("Content-Length", 0))
         for part in answer.iter_raw():
             digest.update(part)
@@ -130,7 +148,11 @@ def _unpack(archive: Path, name: str) -> None:
     """Puts the program of that name into the place of the archive that holds it."""
     program = archive.with_name("unpacked")
     with tarfile.open(archive) as members, program.open("wb") as output:
-        member = next(member for member in members if member.isfile() and PurePosixPath(member.name).name == name)
+        member = next(
+            member
+            for member in members
+            if member.isfile() and PurePosixPath(member.name).name == name
+        )
         content = members.extractfile(member)
         assert content is not None, "a file has content"
         shutil.copyfileobj(content, output)

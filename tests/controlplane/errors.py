@@ -22,4 +22,8 @@ def last_lines(text: str, count: int = 20) -> str:
 
 
 def last_lines_of(file: Path) -> str:
-    return last_lines(file.read_text(errors="replace")) if file.exists() else f"    ({file} was never written)"
+    return (
+        last_lines(file.read_text(errors="replace"))
+        if file.exists()
+        else f"    ({file} was never written)"
+    )

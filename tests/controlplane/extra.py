@@ -33,7 +33,9 @@ class ExtraProcess:
         Raises:
             httpx.HTTPStatusError: not an answer of the kind that the API server accepts
         """
-        answer = httpx.post(self.url, json=admission_review, verify=False, timeout=15, trust_env=False)
+        answer = httpx.post(
+            self.url, json=admission_review, verify=False, timeout=15, trust_env=False
+        )
         decoded: dict[str, Any] = answer.raise_for_status().json()
         return decoded
 

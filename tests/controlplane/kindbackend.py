@@ -11,7 +11,17 @@ from typing import Any, Self
 
 import httpx
 
-from tests.controlplane import authorization, binaries, chart, docker, kubeconfig, nodelogs, pki, state, waiting
+from tests.controlplane import (
+    authorization,
+    binaries,
+    chart,
+    docker,
+    kubeconfig,
+    nodelogs,
+    pki,
+    state,
+    waiting,
+)
 from tests.controlplane.api import Api, path
 from tests.controlplane.chart import NAMESPACE, Process
 from tests.controlplane.errors import HarnessError, last_lines
@@ -88,14 +98,24 @@ class KindBackend:
                     self._docker("start", node)
             self._wait_api_server()
             for file in ("ca.crt", "ca.key"):
-                write(self._layout.pki / file, self._docker("exec", self._node, "cat", f"/etc/kubernetes/pki/{file}"))
+                write(
+                    self._layout.pki / file,
+                    self._docker("exec", self._node, "cat", f"/etc/kubernetes/pki/{file}"),
+                )
 
     def _kind(self, *arguments: str | Path) -> str:
         answer = subprocess.run(
-            [self._tools["kind"], *arguments], cwd=ROOT, capture_output=True, text=True, stdin=subprocess.DEVNULL, check=False
+            [self._tools["kind"], *arguments],
+            cwd=ROOT,
+            capture_output=True,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            check=False,
         )
         if answer.returncode != 0:
-            raise HarnessError(f"kind {' '.join(map(str, arguments))} failed:\n{last_lines(answer.stdout + answer.stderr, 40)}")
+            raise HarnessError(
+                f"kind {' '.join(map(str, arguments))} failed:\n{last_lines(answer.stdout + answer.stderr, 40)}"
+            )
         return answer.stdout
 
     def _docker(self, *arguments: str) -> str:
@@ -106,7 +126,9 @@ class KindBackend:
 
     def nodes(self) -> list[str]:
         """The nodes' containers, by name: the control plane's and the workers'."""
-        return sorted(self._docker("ps", "--all", "--format", "{{.Names}}", "--filter", self._label).split())
+        return sorted(
+            self._docker("ps", "--all", "--format", "{{.Names}}", "--filter", self._label).split()
+        )
 
     @property
     def _label(self) -> str:
@@ -114,7 +136,9 @@ class KindBackend:
 
     def _node_status(self, node: str) -> str:
         """What Docker says of a node's container: running, exited, …; empty where there is none."""
-        return docker.run("container", "inspect", "--format", "{{.State.Status}}", node).stdout.strip()
+        return docker.run(
+            "container", "inspect", "--format", "{{.State.Status}}", node
+        ).stdout.strip()
 
     def begin_installation(self) -> None:
         # While kind mostly waits for its node.
@@ -130,7 +154,15 @@ class KindBackend:
         # fits its version.
         try:
             self._kind(
-                "create", "cluster", "--name", self._name, "--config", self._config(), "--kubeconfig", self._layout.kubeconfig, *chosen
+                "create",
+                "cluster",
+                "--name",
+                self._name,
+                "--config",
+                self._config(),
+                "--kubeconfig",
+                self._layout.kubeconfig,
+                *chosen,
             )
         except HarnessError as error:
             raise HarnessError(
@@ -156,14 +188,21 @@ class KindBackend:
 
     def _wait_api_server(self) -> None:
         with Api(kubeconfig.load(self._layout.kubeconfig), timeout=5) as api:
-            waiting.until(lambda: _answers(api), "kube-apiserver was to become ready", timeout=READY_WITHIN, pause=0.3)
+            waiting.until(
+                lambda: _answers(api),
+                "kube-apiserver was to become ready",
+                timeout=READY_WITHIN,
+                pause=0.3,
+            )
 
     def restart_api_server(self) -> None:
         pid = self._api_server_pid()
         # Asked politely it waits a minute for watches to end.
         self._docker("exec", self._node, "kill", "-KILL", pid)
         waiting.until(
-            lambda: self._api_server_pid() not in ("", pid), "the kubelet was to start kube-apiserver again", timeout=READY_WITHIN
+            lambda: self._api_server_pid() not in ("", pid),
+            "the kubelet was to start kube-apiserver again",
+            timeout=READY_WITHIN,
         )
         self._wait_api_server()
 
@@ -171,7 +210,9 @@ class KindBackend:
         return docker.run("exec", self._node, "pgrep", "-o", "-x", "kube-apiserver").stdout.strip()
 
     def stop_api_server(self) -> None:
-        raise HarnessError("only the local cluster's API server can be stopped and left so: CLUSTER=local")
+        raise HarnessError(
+            "only the local cluster's API server can be stopped and left so: CLUSTER=local"
+        )
 
     def start_api_server(self) -> None:
         self.stop_api_server()
@@ -189,7 +230,16 @@ class KindBackend:
         if not self._has(image):
             with progress.step(f"loading {image} into the nodes"):
                 self._kind("load", "docker-image", "--name", self._name, image)
-        current = chart.merged(values, {"image": {"repository": docker.REPOSITORY, "tag": image.partition(":")[2], "pullPolicy": "Never"}})
+        current = chart.merged(
+            values,
+            {
+                "image": {
+                    "repository": docker.REPOSITORY,
+                    "tag": image.partition(":")[2],
+                    "pullPolicy": "Never",
+                }
+            },
+        )
         with progress.step("installing the chart"):
             self._preserving_logs()
             chart.install(self._layout, self._tools["helm"], current)
@@ -197,7 +247,10 @@ class KindBackend:
             self._wait_rolled_out(admin)
 
     def _has(self, image: str) -> bool:
-        lists = [self._docker("exec", node, "ctr", "--namespace", "k8s.io", "images", "list", "--quiet") for node in self.nodes()]
+        lists = [
+            self._docker("exec", node, "ctr", "--namespace", "k8s.io", "images", "list", "--quiet")
+            for node in self.nodes()
+        ]
         return all(any(name.endswith(f"/{image}") for name in names.split()) for names in lists)
 
     def _preserving_logs(self) -> None:
@@ -218,15 +271,22 @@ class KindBackend:
         self._wait_rolled_out(admin)
 
     def _deployment(self, process: Process, subresource: str | None = None) -> str:
-        return path("deployments", f"countersign-{process}", namespace=NAMESPACE, subresource=subresource)
+        return path(
+            "deployments", f"countersign-{process}", namespace=NAMESPACE, subresource=subresource
+        )
 
     def _generation(self, admin: Api, process: Process) -> int:
         return int(admin.get(self._deployment(process))["metadata"]["generation"])
 
     def _annotate_template(self, admin: Api, process: Process) -> None:
         """What `kubectl rollout restart` does."""
-        annotations = {"kubectl.kubernetes.io/restartedAt": f"generation-{self._generation(admin, process)}"}
-        admin.patch(self._deployment(process), {"spec": {"template": {"metadata": {"annotations": annotations}}}})
+        annotations = {
+            "kubectl.kubernetes.io/restartedAt": f"generation-{self._generation(admin, process)}"
+        }
+        admin.patch(
+            self._deployment(process),
+            {"spec": {"template": {"metadata": {"annotations": annotations}}}},
+        )
 
     def _pods(self, admin: Api, process: Process) -> list[dict[str, Any]]:
         labels = admin.get(self._deployment(process))["spec"]["selector"]["matchLabels"]
@@ -248,7 +308,10 @@ class KindBackend:
         wanted, now = deployment["spec"]["replicas"], deployment.get("status", {})
         if now.get("observedGeneration", 0) < deployment["metadata"]["generation"]:
             return False
-        fresh = all(now.get(count, 0) == wanted for count in ("replicas", "updatedReplicas", "availableReplicas"))
+        fresh = all(
+            now.get(count, 0) == wanted
+            for count in ("replicas", "updatedReplicas", "availableReplicas")
+        )
         # A pod that is going still answers: whoever waits for a restart must not meet the old one.
         return fresh and len(self._pods(admin, process)) == wanted
 
@@ -260,7 +323,9 @@ class KindBackend:
 
     def start(self, process: Process, env: Mapping[str, str]) -> None:
         if env:
-            raise HarnessError("another environment for a process is for the local cluster only: CLUSTER=local")
+            raise HarnessError(
+                "another environment for a process is for the local cluster only: CLUSTER=local"
+            )
         remembered = self._layout.run / f"{process}.replicas"
         with self._admin() as admin:
             if remembered.exists():
@@ -275,7 +340,11 @@ class KindBackend:
             if replicas:
                 write(self._layout.run / f"{process}.replicas", str(replicas))
                 self._scale(admin, process, 0)
-            waiting.until(lambda: not self._pods(admin, process), f"the pods of the {process} were to end", timeout=READY_WITHIN)
+            waiting.until(
+                lambda: not self._pods(admin, process),
+                f"the pods of the {process} were to end",
+                timeout=READY_WITHIN,
+            )
 
     def restart(self, process: Process) -> None:
         self._preserving_logs()
@@ -296,17 +365,33 @@ class KindBackend:
 
     def metrics(self, process: Process) -> str:
         with self._admin() as admin:
-            names = [PORTS[process].format(pod["metadata"]["name"]) for pod in self._pods(admin, process)]
-            pages = [admin.text(f"{path('pods', name, namespace=NAMESPACE, subresource='proxy')}/metrics") for name in names]
+            names = [
+                PORTS[process].format(pod["metadata"]["name"]) for pod in self._pods(admin, process)
+            ]
+            pages = [
+                admin.text(
+                    f"{path('pods', name, namespace=NAMESPACE, subresource='proxy')}/metrics"
+                )
+                for name in names
+            ]
         return "\n".join(pages)
 
 
 def _state(pod: dict[str, Any]) -> str:
     """One line of what a pod is doing, or why it is not."""
     status = pod["status"]
-    containers = [f"{each['state']}, restarted {each['restartCount']} times" for each in status.get("containerStatuses", [])]
-    conditions = [each["message"] for each in status.get("conditions", []) if each["status"] == "False" and each.get("message")]
-    return f"{pod['metadata']['name']}: {status.get('phase')}; {'; '.join([*containers, *conditions])}"
+    containers = [
+        f"{each['state']}, restarted {each['restartCount']} times"
+        for each in status.get("containerStatuses", [])
+    ]
+    conditions = [
+        each["message"]
+        for each in status.get("conditions", [])
+        if each["status"] == "False" and each.get("message")
+    ]
+    return (
+        f"{pod['metadata']['name']}: {status.get('phase')}; {'; '.join([*containers, *conditions])}"
+    )
 
 
 def _answers(api: Api) -> bool:

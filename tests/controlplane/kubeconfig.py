@@ -47,7 +47,15 @@ def save(file: Path, credentials: Credentials) -> None:
         "apiVersion": "v1",
         "kind": "Config",
         "current-context": server.name,
-        "clusters": [{"name": server.name, "cluster": {"server": server.url, "certificate-authority-data": _base64(server.authority)}}],
+        "clusters": [
+            {
+                "name": server.name,
+                "cluster": {
+                    "server": server.url,
+                    "certificate-authority-data": _base64(server.authority),
+                },
+            }
+        ],
         "users": [{"name": credentials.user, "user": user}],
         "contexts": [{"name": server.name, "context": context}],
     }
@@ -67,6 +75,13 @@ def load(file: Path) -> Credentials:
     cluster, user = named("cluster", context["cluster"]), named("user", context["user"])
     pair = None
     if "client-certificate-data" in user:
-        pair = Pair(base64.b64decode(user["client-certificate-data"]), base64.b64decode(user["client-key-data"]))
-    server = Server(context["cluster"], cluster["server"], base64.b64decode(cluster["certificate-authority-data"]))
+        pair = Pair(
+            base64.b64decode(user["client-certificate-data"]),
+            base64.b64decode(user["client-key-data"]),
+        )
+    server = Server(
+        context["cluster"],
+        cluster["server"],
+        base64.b64decode(cluster["certificate-authority-data"]),
+    )
     return Credentials(server, context["user"], pair, user.get("token"))

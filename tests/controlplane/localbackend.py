@@ -13,7 +13,17 @@ from typing import Any, Self
 
 import httpx
 
-from tests.controlplane import binaries, chart, kubeconfig, people, ports, processes, source, state, waiting
+from tests.controlplane import (
+    binaries,
+    chart,
+    kubeconfig,
+    people,
+    ports,
+    processes,
+    source,
+    state,
+    waiting,
+)
 from tests.controlplane.api import Api, path
 from tests.controlplane.chart import NAMESPACE, Process
 from tests.controlplane.errors import last_lines_of
@@ -28,8 +38,15 @@ PROCESS_READY_WITHIN = 60.0
 
 # What one process never reads: another value is no reason to start it anew, which costs seconds.
 UNREAD: Mapping[Process, frozenset[str]] = {
-    "operator": frozenset({f"COUNTERSIGN_{name}" for name in ("REQUEST_TTL", "MAX_OPEN_REQUESTS", "GLASS_AHEAD")}),
-    "webhook": frozenset({f"COUNTERSIGN_{name}" for name in ("KEEP_ENDED", "OWN_CERTIFICATE", "POLICY_JAIL", "LOCKDOWN_AFTER_TAMPERING")}),
+    "operator": frozenset(
+        {f"COUNTERSIGN_{name}" for name in ("REQUEST_TTL", "MAX_OPEN_REQUESTS", "GLASS_AHEAD")}
+    ),
+    "webhook": frozenset(
+        {
+            f"COUNTERSIGN_{name}"
+            for name in ("KEEP_ENDED", "OWN_CERTIFICATE", "POLICY_JAIL", "LOCKDOWN_AFTER_TAMPERING")
+        }
+    ),
 }
 
 
@@ -67,7 +84,11 @@ class LocalBackend:
 
     @property
     def base_values(self) -> dict[str, Any]:
-        return {"clusterName": CLUSTER_NAME, "outOfCluster": {"url": self.webhook_url}, **chart.ROOMY}
+        return {
+            "clusterName": CLUSTER_NAME,
+            "outOfCluster": {"url": self.webhook_url},
+            **chart.ROOMY,
+        }
 
     @property
     def webhook_url(self) -> str:
@@ -116,7 +137,9 @@ class LocalBackend:
         with Api(kubeconfig.load(self._layout.kubeconfig)) as admin:
 
             def renewed() -> str:
-                lease = admin.request("GET", path("leases", "countersign-operator", namespace=NAMESPACE))
+                lease = admin.request(
+                    "GET", path("leases", "countersign-operator", namespace=NAMESPACE)
+                )
                 return str(lease.body.get("spec", {}).get("renewTime", ""))
 
             before = renewed()
@@ -130,7 +153,9 @@ class LocalBackend:
     def tear_down(self, progress: Progress) -> None:
         """Stops whatever is recorded, in the order in which nobody misses anybody."""
         order = [*chart.PROCESSES, *reversed(COMPONENTS)]
-        others = sorted(record.name for record in self._layout.run.glob("*") if record.name not in order)
+        others = sorted(
+            record.name for record in self._layout.run.glob("*") if record.name not in order
+        )
         for name in [*others, *order]:
             if processes.is_alive(self._layout.run / name):
                 with progress.step(f"stopping {name}"):
@@ -143,7 +168,10 @@ class LocalBackend:
             chart.install(self._layout, self._tools["helm"], values)
         with progress.step("Countersign's operator and webhook"):
             for process in chart.PROCESSES:
-                write(self.token_file(process), people.token(admin, NAMESPACE, f"countersign-{process}"))
+                write(
+                    self.token_file(process),
+                    people.token(admin, NAMESPACE, f"countersign-{process}"),
+                )
             self._roll_out()
 
     def upgrade(self, admin: Api, values: Mapping[str, Any]) -> None:
@@ -170,11 +198,17 @@ class LocalBackend:
         The chart names the variable for the value: requestTTL, REQUEST_TTL.
         """
         values = chart.values(self._layout)
-        env = {name: os.environ[name] for name in ("PATH", "HOME", "LANG", "TMPDIR") if name in os.environ}
+        env = {
+            name: os.environ[name]
+            for name in ("PATH", "HOME", "LANG", "TMPDIR")
+            if name in os.environ
+        }
         for name, value in values.items():
             if isinstance(value, str | int):
                 variable = re.sub("(?<=[a-z])(?=[A-Z])", "_", name).upper()
-                env[f"COUNTERSIGN_{variable}"] = str(value).lower() if isinstance(value, bool) else str(value)
+                env[f"COUNTERSIGN_{variable}"] = (
+                    str(value).lower() if isinstance(value, bool) else str(value)
+                )
         env |= {
             "COUNTERSIGN_API_SERVER": self.plane.url,
             "COUNTERSIGN_API_CA_FILE": str(self.plane.ca_file),
@@ -191,13 +225,18 @@ class LocalBackend:
             "SSL_CERT_FILE": str(self.plane.ca_file),
         }
         if process == "webhook" and (client := values.get("apiServerClient", {})).get("ca"):
-            env |= {"COUNTERSIGN_CLIENT_CA": client["ca"], "COUNTERSIGN_CLIENT_NAMES": ",".join(client["commonNames"])}
+            env |= {
+                "COUNTERSIGN_CLIENT_CA": client["ca"],
+                "COUNTERSIGN_CLIENT_NAMES": ",".join(client["commonNames"]),
+            }
         if host := values.get("page", {}).get("host"):
             env["COUNTERSIGN_PAGE_HOST"] = host
         chosen = values.get("authorizer", {})
         env["COUNTERSIGN_AUTHORIZER"] = "true" if chosen.get("enabled") else "false"
         env["COUNTERSIGN_AUTHORIZER_FOLDER"] = chosen.get("folder", self.authorization_folder)
-        jailed = {"always": True, "never": False}.get(values.get("policyJail", "profile"), values.get("profile") == "hardened")
+        jailed = {"always": True, "never": False}.get(
+            values.get("policyJail", "profile"), values.get("profile") == "hardened"
+        )
         env["COUNTERSIGN_POLICY_JAIL"] = "true" if jailed else "false"
         return env
 
@@ -208,17 +247,30 @@ class LocalBackend:
             return
         logs = self._layout.logs
         environment = self.environment(process, self._state.ports[process]) | dict(env or {})
-        output = self._layout.decisions_log if process == "webhook" else logs / "operator-records.jsonl"
+        output = (
+            self._layout.decisions_log if process == "webhook" else logs / "operator-records.jsonl"
+        )
         command = [sys.executable, "-m", "countersign", process]
         write(self._recipe(process), self._made_of(process, environment))
-        processes.start(record, command, env=environment, output=output, errors=logs / f"{process}.log", cwd=ROOT)
+        processes.start(
+            record,
+            command,
+            env=environment,
+            output=output,
+            errors=logs / f"{process}.log",
+            cwd=ROOT,
+        )
 
     def _recipe(self, process: Process) -> Path:
         return self._layout.run / f"{process}.recipe"
 
     def _made_of(self, process: Process, env: Mapping[str, str]) -> str:
         """Which code the process runs, with which settings."""
-        read = {name: value for name, value in env.items() if name.startswith("COUNTERSIGN_") and name not in UNREAD[process]}
+        read = {
+            name: value
+            for name, value in env.items()
+            if name.startswith("COUNTERSIGN_") and name not in UNREAD[process]
+        }
         return source.digest([source.PACKAGE], json.dumps(read, sort_keys=True))
 
     def start(self, process: Process, env: Mapping[str, str]) -> None:

@@ -57,11 +57,19 @@ class LocalPlane:
     def make_certificates(self) -> None:
         """All keys and certificates, each once, and the admin's kubeconfig."""
         pki, authority = self.layout.pki, self.authority()
-        self._once("kube-apiserver", lambda: authority.server(API_SERVER_NAMES, ("127.0.0.1", SERVICE_ADDRESS)))
+        self._once(
+            "kube-apiserver",
+            lambda: authority.server(API_SERVER_NAMES, ("127.0.0.1", SERVICE_ADDRESS)),
+        )
         if not (pki / "tokens.key").exists():
             write(pki / "tokens.key", new_token_key())
-        self._kubeconfig(pki / "controller-manager.kubeconfig", lambda: authority.client("system:kube-controller-manager"))
-        self._kubeconfig(self.layout.kubeconfig, lambda: authority.client(ADMIN, ["system:masters"]))
+        self._kubeconfig(
+            pki / "controller-manager.kubeconfig",
+            lambda: authority.client("system:kube-controller-manager"),
+        )
+        self._kubeconfig(
+            self.layout.kubeconfig, lambda: authority.client(ADMIN, ["system:masters"])
+        )
 
     def _once(self, name: str, make: Callable[[], Pair]) -> None:
         certificate, key = self.layout.pki / f"{name}.crt", self.layout.pki / f"{name}.key"
@@ -109,7 +117,13 @@ class LocalPlane:
         env = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
         # Collecting garbage takes a third of the API server's time otherwise.
         env |= {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": "1GiB"}
-        processes.start(self.record(component), [binary, *flags], env=env, output=self.log(component), cwd=self.layout.state)
+        processes.start(
+            self.record(component),
+            [binary, *flags],
+            env=env,
+            output=self.log(component),
+            cwd=self.layout.state,
+        )
 
     def stop(self, component: str) -> None:
         # Nothing is lost by impatience: the API server, asked politely, waits for its clients'
@@ -138,7 +152,11 @@ class LocalPlane:
             )
 
     def _flags(self, component: str) -> list[str]:
-        make = {"etcd": self._etcd, "kube-apiserver": self._api_server, "kube-controller-manager": self._controller_manager}
+        make = {
+            "etcd": self._etcd,
+            "kube-apiserver": self._api_server,
+            "kube-controller-manager": self._controller_manager,
+        }
         return [f"--{name}={value}" for name, value in make[component]().items()]
 
     def _etcd(self) -> dict[str, object]:

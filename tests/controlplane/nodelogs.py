@@ -81,8 +81,15 @@ def _fetch(node: str, folder: Path) -> None:
     # The logs are being written while they are read; GNU tar calls that an error (1), which it is
     # not here.
     script = f"cd /var/log && tar --create --dereference --ignore-failed-read {wanted} {AUDIT} 2>/dev/null; [ $? -le 2 ]"
-    answer = subprocess.run(["docker", "exec", node, "sh", "-c", script], capture_output=True, stdin=subprocess.DEVNULL, check=False)
+    answer = subprocess.run(
+        ["docker", "exec", node, "sh", "-c", script],
+        capture_output=True,
+        stdin=subprocess.DEVNULL,
+        check=False,
+    )
     if answer.returncode != 0 or not answer.stdout:
-        raise HarnessError(f"no logs from the node {node}: {answer.stderr.decode(errors='replace').strip()}")
+        raise HarnessError(
+            f"no logs from the node {node}: {answer.stderr.decode(errors='replace').strip()}"
+        )
     with tarfile.open(fileobj=io.BytesIO(answer.stdout)) as archive:
         archive.extractall(folder, filter="data")

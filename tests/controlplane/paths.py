@@ -42,5 +42,14 @@ class Layout:
         return self.kubeconfig if name == "admin" else self.users / f"{name}.kubeconfig"
 
     def make(self) -> None:
-        for folder in (self.state, self.users, self.ssh, self.bin, self.logs, self.pki, self.run, self.tokens):
+        for folder in (
+            self.state,
+            self.users,
+            self.ssh,
+            self.bin,
+            self.logs,
+            self.pki,
+            self.run,
+            self.tokens,
+        ):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -48,17 +48,29 @@ SPONSORS = ("alice",)
 # --- manifests --------------------------------------------------------------------------------
 
 
-def reviewer(name: str, usernames: Sequence[str], keys: Mapping[str, Key], teams: Sequence[str] = ()) -> dict[str, Any]:
+def reviewer(
+    name: str, usernames: Sequence[str], keys: Mapping[str, Key], teams: Sequence[str] = ()
+) -> dict[str, Any]:
     """A Reviewer; `keys` maps a key's name to the file of the private key, beside which the `.pub`
     lies.
     """
     listed = [{"name": key, "publicKey": public_key(file)} for key, file in keys.items()]
-    return manifest("Reviewer", name, {"usernames": list(usernames), "keys": listed} | ({"teams": list(teams)} if teams else {}))
+    return manifest(
+        "Reviewer",
+        name,
+        {"usernames": list(usernames), "keys": listed} | ({"teams": list(teams)} if teams else {}),
+    )
 
 
-def identity(name: str, subjects: Sequence[Mapping[str, Any]] = (), sponsors: Sequence[str] = SPONSORS) -> dict[str, Any]:
+def identity(
+    name: str, subjects: Sequence[Mapping[str, Any]] = (), sponsors: Sequence[str] = SPONSORS
+) -> dict[str, Any]:
     """An AgentIdentity; of the account of its own name where no subjects are given."""
-    return manifest("AgentIdentity", name, {"sponsors": list(sponsors), "subjects": list(subjects or [service_account(AGENTS, name)])})
+    return manifest(
+        "AgentIdentity",
+        name,
+        {"sponsors": list(sponsors), "subjects": list(subjects or [service_account(AGENTS, name)])},
+    )
 
 
 def service_account(namespace: str, name: str) -> dict[str, str]:
@@ -76,11 +88,21 @@ def binding(role: str, subject: Mapping[str, str], name: str) -> dict[str, Any]:
 
 def _ssh_keygen(*arguments: str | Path) -> None:
     try:
-        answer = subprocess.run(["ssh-keygen", *arguments], capture_output=True, text=True, stdin=subprocess.DEVNULL, check=False)
+        answer = subprocess.run(
+            ["ssh-keygen", *arguments],
+            capture_output=True,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            check=False,
+        )
     except FileNotFoundError as error:
-        raise HarnessError("ssh-keygen is not in the PATH: install OpenSSH's client (openssh-client, openssh)") from error
+        raise HarnessError(
+            "ssh-keygen is not in the PATH: install OpenSSH's client (openssh-client, openssh)"
+        ) from error
     if answer.returncode != 0:
-        raise HarnessError(f"ssh-keygen {' '.join(map(str, arguments))}: {answer.stderr.strip() or answer.stdout.strip()}")
+        raise HarnessError(
+            f"ssh-keygen {' '.join(map(str, arguments))}: {answer.stderr.strip() or answer.stdout.strip()}"
+        )
 
 
 def new_key(file: Path, key_type: str = "ed25519", bits: int | None = None) -> Path:
@@ -127,7 +149,10 @@ def create_if_absent(api: Api, collection: str, manifest: dict[str, Any]) -> Non
         if answer.ok or answer.body.get("reason") == "AlreadyExists":
             return
         failure = ApiError(answer, f"POST {collection} ({manifest['metadata']['name']})")
-        unable = answer.status >= httpx.codes.INTERNAL_SERVER_ERROR or answer.status == httpx.codes.TOO_MANY_REQUESTS
+        unable = (
+            answer.status >= httpx.codes.INTERNAL_SERVER_ERROR
+            or answer.status == httpx.codes.TOO_MANY_REQUESTS
+        )
         if not unable or time.monotonic() > deadline:
             raise StartFailed(str(failure)) from failure
         time.sleep(0.2)
@@ -145,7 +170,11 @@ def bind(api: Api, role: str, subject: Mapping[str, str], name: str) -> None:
 def token(api: Api, namespace: str, name: str) -> str:
     """A TokenRequest token of 24 hours."""
     url = path("serviceaccounts", name, namespace=namespace, subresource="token")
-    body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_SECONDS}}
+    body = {
+        "apiVersion": "authentication.k8s.io/v1",
+        "kind": "TokenRequest",
+        "spec": {"expirationSeconds": TOKEN_SECONDS},
+    }
     return str(api.create(url, body)["status"]["token"])
 
 
@@ -163,19 +192,31 @@ class People:
     def human(self, name: str, username: str, groups: Sequence[str], role: str | None) -> None:
         file = self.layout.user(name)
         if not file.exists():
-            kubeconfig.save(file, Credentials(self.server, name, pair=self.authority.client(username, groups)))
+            kubeconfig.save(
+                file, Credentials(self.server, name, pair=self.authority.client(username, groups))
+            )
         if role:
             subject = {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": username}
             bind(self.api, role, subject, f"harness:{username}:{role}")
 
     def account(self, name: str, namespace: str, role: str | None) -> None:
         """A ServiceAccount with a kubeconfig of a fresh token."""
-        create_if_absent(self.api, path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name))
+        create_if_absent(
+            self.api, path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name)
+        )
         # Everywhere, as a careless team would: the suites' agents install with Helm, and reach for
         # what lies in Secrets.
         for each in (role, AGENT_SECRETS_ROLE) if role == AGENT_ROLE else filter(None, [role]):
-            bind(self.api, each, service_account(namespace, name), f"harness:{namespace}:{name}:{each}")
-        kubeconfig.save(self.layout.user(name), Credentials(self.server, name, token=token(self.api, namespace, name)))
+            bind(
+                self.api,
+                each,
+                service_account(namespace, name),
+                f"harness:{namespace}:{name}:{each}",
+            )
+        kubeconfig.save(
+            self.layout.user(name),
+            Credentials(self.server, name, token=token(self.api, namespace, name)),
+        )
 
     def accounts_of_the_story(self) -> None:
         """Credentials and RBAC of everybody in the tables above; needs the chart's roles only by
@@ -186,7 +227,11 @@ class People:
             new_key(self.layout.ssh / human.name)
             if human.role == ADMIN_ROLE:
                 self.human(human.name, human.username, human.groups, None)
-                group = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": human.groups[0]}
+                group = {
+                    "apiGroup": "rbac.authorization.k8s.io",
+                    "kind": "Group",
+                    "name": human.groups[0],
+                }
                 bind(self.api, ADMIN_ROLE, group, f"harness:{human.groups[0]}:{ADMIN_ROLE}")
             else:
                 self.human(human.name, human.username, human.groups, human.role)
@@ -199,6 +244,10 @@ class People:
         """
         for human in HUMANS:
             keys = {"main": self.layout.ssh / human.name}
-            create_if_absent(self.api, path("reviewers"), reviewer(human.name, [human.username], keys, human.teams))
+            create_if_absent(
+                self.api,
+                path("reviewers"),
+                reviewer(human.name, [human.username], keys, human.teams),
+            )
         for agent in AGENT_ROLES:
             create_if_absent(self.api, path("agentidentities"), identity(agent))

@@ -61,12 +61,27 @@ class Authority:
         return self._issue(_name(username, groups), [], [ExtendedKeyUsageOID.CLIENT_AUTH])
 
     def server(self, names: Sequence[str], addresses: Sequence[str]) -> Pair:
-        hosts = [*map(x509.DNSName, names), *(x509.IPAddress(ipaddress.ip_address(address)) for address in addresses)]
+        hosts = [
+            *map(x509.DNSName, names),
+            *(x509.IPAddress(ipaddress.ip_address(address)) for address in addresses),
+        ]
         return self._issue(_name("kube-apiserver"), hosts, [ExtendedKeyUsageOID.SERVER_AUTH])
 
-    def _issue(self, subject: x509.Name, hosts: Sequence[x509.GeneralName], usages: Sequence[x509.ObjectIdentifier]) -> Pair:
+    def _issue(
+        self,
+        subject: x509.Name,
+        hosts: Sequence[x509.GeneralName],
+        usages: Sequence[x509.ObjectIdentifier],
+    ) -> Pair:
         named = [x509.SubjectAlternativeName(hosts)] if hosts else []
-        return _signed(subject, ec.generate_private_key(ec.SECP256R1()), self._name, self._key, x509.ExtendedKeyUsage(usages), *named)
+        return _signed(
+            subject,
+            ec.generate_private_key(ec.SECP256R1()),
+            self._name,
+            self._key,
+            x509.ExtendedKeyUsage(usages),
+            *named,
+        )
 
 
 def _new_authority() -> Pair:
@@ -75,7 +90,9 @@ def _new_authority() -> Pair:
     # certificates, and lists of revoked ones.
     signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
     identifier = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
-    return _signed(name, key, name, key, x509.BasicConstraints(ca=True, path_length=None), signs, identifier)
+    return _signed(
+        name, key, name, key, x509.BasicConstraints(ca=True, path_length=None), signs, identifier
+    )
 
 
 def _name(common_name: str, organizations: Sequence[str] = ()) -> x509.Name:
@@ -85,12 +102,18 @@ def _name(common_name: str, organizations: Sequence[str] = ()) -> x509.Name:
 
 def _signed(subject, key, issuer, signer, *extensions):
     now = dt.datetime.now(dt.UTC)
-    builder = x509.CertificateBuilder(issuer, subject, key.public_key(), x509.random_serial_number(), now - SKEW, now + LIFETIME)
+    builder = x509.CertificateBuilder(
+        issuer, subject, key.public_key(), x509.random_serial_number(), now - SKEW, now + LIFETIME
+    )
     # Python 3.13 and newer refuse a server whose certificates lack this identifier.
     authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     for extension in (authority, *extensions):
-        builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
-    return Pair(builder.sign(signer, hashes.SHA256()).public_bytes(serialization.Encoding.PEM), _pem(key))
+        builder = builder.add_extension(
+            extension, critical=isinstance(extension, x509.BasicConstraints)
+        )
+    return Pair(
+        builder.sign(signer, hashes.SHA256()).public_bytes(serialization.Encoding.PEM), _pem(key)
+    )
 
 
 def new_token_key() -> bytes:
@@ -99,4 +122,6 @@ def new_token_key() -> bytes:
 
 
 def _pem(key) -> bytes:
-    return key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    return key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )

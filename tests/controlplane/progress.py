@@ -41,7 +41,9 @@ class Progress:
         """Prints the title with its seconds when it ends; while it runs, ticks."""
         running, begun = Step(), time.monotonic()
         ended = threading.Event()
-        ticker = threading.Thread(target=self._ticks, args=(title, begun, running, ended), daemon=True)
+        ticker = threading.Thread(
+            target=self._ticks, args=(title, begun, running, ended), daemon=True
+        )
         if not self._quiet:
             ticker.start()
         note = "failed"
@@ -60,7 +62,12 @@ class Progress:
             text = line(title, time.monotonic() - begun, running.note)
             if self._terminal:
                 # A line that wraps could not be written over.
-                print(f"\r\x1b[K{text[: shutil.get_terminal_size().columns - 1]}", end="", file=self._stream, flush=True)
+                print(
+                    f"\r\x1b[K{text[: shutil.get_terminal_size().columns - 1]}",
+                    end="",
+                    file=self._stream,
+                    flush=True,
+                )
             else:
                 print(text, file=self._stream, flush=True)
 

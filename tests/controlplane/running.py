@@ -13,7 +13,17 @@ from pathlib import Path
 from typing import Any, Self
 from urllib.parse import urlsplit
 
-from tests.controlplane import binaries, chart, jsonlines, kubeconfig, people, ports, processes, state, up
+from tests.controlplane import (
+    binaries,
+    chart,
+    jsonlines,
+    kubeconfig,
+    people,
+    ports,
+    processes,
+    state,
+    up,
+)
 from tests.controlplane.api import Api, path
 from tests.controlplane.apiproxy import ApiProxy
 from tests.controlplane.authorization import Authorization
@@ -36,14 +46,22 @@ class Running:
     (cluster-admin), and those that `new_human` and its like return.
     """
 
-    def __init__(self, layout: Layout, kind: state.Kind, backend: LocalBackend | KindBackend) -> None:
+    def __init__(
+        self, layout: Layout, kind: state.Kind, backend: LocalBackend | KindBackend
+    ) -> None:
         self.paths = layout
         self.kind = kind
         self._backend = backend
         self._apis: dict[str, Api] = {}
 
     @classmethod
-    def up(cls, kind: str | None = None, *, progress: Progress | None = None, layout: Layout | None = None) -> Self:
+    def up(
+        cls,
+        kind: str | None = None,
+        *,
+        progress: Progress | None = None,
+        layout: Layout | None = None,
+    ) -> Self:
         """Starts the cluster, or joins the one that is up.
 
         `kind` is CLUSTER's value if None, `local` without one.
@@ -59,8 +77,16 @@ class Running:
         known = state.demand(layout)
         quiet = Progress(quiet=True)
         if known.kind == "local":
-            return cls(layout, known.kind, LocalBackend(layout, known, binaries.ensure(binaries.LOCAL_CLUSTER, quiet)))
-        return cls(layout, known.kind, KindBackend(layout, known, binaries.ensure(binaries.KIND_CLUSTER, quiet)))
+            return cls(
+                layout,
+                known.kind,
+                LocalBackend(layout, known, binaries.ensure(binaries.LOCAL_CLUSTER, quiet)),
+            )
+        return cls(
+            layout,
+            known.kind,
+            KindBackend(layout, known, binaries.ensure(binaries.KIND_CLUSTER, quiet)),
+        )
 
     def close(self) -> None:
         """Closes connections; the cluster stays up."""
@@ -87,7 +113,9 @@ class Running:
 
     # --- asking the API server ----------------------------------------------------------------
 
-    def kubectl(self, user: str, *arguments: str, stdin: str | None = None, timeout: float = 90) -> subprocess.CompletedProcess[str]:
+    def kubectl(
+        self, user: str, *arguments: str, stdin: str | None = None, timeout: float = 90
+    ) -> subprocess.CompletedProcess[str]:
         """Runs the real kubectl as a user. Its exit code is the caller's to judge.
 
         Raises:
@@ -96,13 +124,21 @@ class Running:
         """
         file = self.paths.user(user)
         if not file.exists():
-            raise HarnessError(f"there is no user {user!r} ({file}): make one with new_human, new_agent or new_service_account")
+            raise HarnessError(
+                f"there is no user {user!r} ({file}): make one with new_human, new_agent or new_service_account"
+            )
         command: list[str | Path] = [self.paths.bin / "kubectl", "--kubeconfig", file, *arguments]
         given: dict[str, Any] = {"stdin": subprocess.DEVNULL} if stdin is None else {"input": stdin}
         # Its discovery cache belongs to this cluster: another of the same port must not be mistaken
         # for it.
-        env = {"PATH": os.environ["PATH"], "HOME": str(self.paths.state), "KUBECACHEDIR": str(self.paths.state / "kubecache")}
-        return subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, env=env, **given)
+        env = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(self.paths.state),
+            "KUBECACHEDIR": str(self.paths.state / "kubecache"),
+        }
+        return subprocess.run(
+            command, capture_output=True, text=True, timeout=timeout, check=False, env=env, **given
+        )
 
     @property
     def api(self) -> Api:
@@ -180,7 +216,9 @@ class Running:
 
         Agents made later are held by it once `authorization.deliver(naming=…)` has returned.
         """
-        self.reconfigure(authorizer={"enabled": True, "folder": self._backend.authorization_folder}, **values)
+        self.reconfigure(
+            authorizer={"enabled": True, "folder": self._backend.authorization_folder}, **values
+        )
         self.authorization.deliver()
 
     def remove_authorizer(self) -> None:
@@ -202,11 +240,15 @@ class Running:
         """The API server goes by the chart's two files, as docs/static-manifest.md says."""
         folder = self.paths.state / "policies"
         self.reconfigure(staticManifest={"enabled": True, "folder": str(folder)})
-        made = self.api.get(path("configmaps", "countersign-static-manifest", namespace=chart.NAMESPACE))
+        made = self.api.get(
+            path("configmaps", "countersign-static-manifest", namespace=chart.NAMESPACE)
+        )
         for name, text in made["data"].items():
             write(folder / name, text)
         gate = "ManifestBasedAdmissionControlConfig=true"  # on by default from Kubernetes 1.37 on
-        self._restart_api_server_with({"admission-control-config-file": str(folder / "admission.conf"), "feature-gates": gate})
+        self._restart_api_server_with(
+            {"admission-control-config-file": str(folder / "admission.conf"), "feature-gates": gate}
+        )
 
     def remove_static_manifest(self) -> None:
         self._restart_api_server_with({})
@@ -226,7 +268,11 @@ class Running:
     def audit(self) -> list[dict[str, Any]]:
         """The API server's audit events of answered requests."""
         self._backend.collect_logs()
-        return [event for event in jsonlines.read(self.paths.audit_log) if event["stage"] == "ResponseComplete"]
+        return [
+            event
+            for event in jsonlines.read(self.paths.audit_log)
+            if event["stage"] == "ResponseComplete"
+        ]
 
     def collect_logs(self) -> None:
         """Brings the files in `.cluster/logs/` up to date (kind; the local ones always are)."""
@@ -268,14 +314,22 @@ class Running:
         self._forget(name)
         return name
 
-    def new_agent(self, name: str, role: str | None = people.AGENT_ROLE, *, sponsors: Sequence[str] = people.SPONSORS) -> str:
+    def new_agent(
+        self,
+        name: str,
+        role: str | None = people.AGENT_ROLE,
+        *,
+        sponsors: Sequence[str] = people.SPONSORS,
+    ) -> str:
         """A ServiceAccount with a token, and its AgentIdentity.
 
         Waits until its deletions are held.
         """
         # First, as docs/limits.md says; else the guards are also written for an account that is
         # strong and no agent.
-        people.create_if_absent(self.api, path("agentidentities"), people.identity(name, sponsors=sponsors))
+        people.create_if_absent(
+            self.api, path("agentidentities"), people.identity(name, sponsors=sponsors)
+        )
         self.new_service_account(name, role, namespace=people.AGENTS)
         chart.wait_held(self.api_as(name), role)
         return name
@@ -297,11 +351,22 @@ class Running:
         """
         return people.new_key(self.paths.ssh / name, type, bits)
 
-    def reviewer(self, name: str, usernames: Sequence[str], keys: Mapping[str, Key], teams: Sequence[str] = ()) -> dict[str, Any]:
+    def reviewer(
+        self,
+        name: str,
+        usernames: Sequence[str],
+        keys: Mapping[str, Key],
+        teams: Sequence[str] = (),
+    ) -> dict[str, Any]:
         """A Reviewer's manifest."""
         return people.reviewer(name, usernames, keys, teams)
 
-    def identity(self, name: str, subjects: Sequence[Mapping[str, Any]] = (), sponsors: Sequence[str] = people.SPONSORS) -> dict[str, Any]:
+    def identity(
+        self,
+        name: str,
+        subjects: Sequence[Mapping[str, Any]] = (),
+        sponsors: Sequence[str] = people.SPONSORS,
+    ) -> dict[str, Any]:
         """An AgentIdentity's manifest."""
         return people.identity(name, subjects, sponsors)
 
@@ -333,7 +398,9 @@ class Running:
         """
         backend = self._local("a second webhook process")
         [port] = ports.choose(1)
-        return self._extra("webhook", f"https://127.0.0.1:{port}", backend.environment("webhook", port) | env)
+        return self._extra(
+            "webhook", f"https://127.0.0.1:{port}", backend.environment("webhook", port) | env
+        )
 
     def page(self, host: str) -> ExtraProcess:
         """The page on which reviewers sign, ready; a context manager.
@@ -341,18 +408,35 @@ class Running:
         Its `local` shows what `kubectl port-forward` does.
         """
         backend = self._local("the page")
-        write(self.paths.tokens / "page", people.token(self.api, chart.NAMESPACE, "countersign-page"))
+        write(
+            self.paths.tokens / "page", people.token(self.api, chart.NAMESPACE, "countersign-page")
+        )
         [port, local] = ports.choose(2)
         env = backend.environment("webhook", port)
         env |= {"COUNTERSIGN_PAGE_HOST": host, "COUNTERSIGN_PAGE_LOCAL": f"127.0.0.1:{local}"}
-        page = self._extra("serve-page", f"http://127.0.0.1:{port}", env | {"COUNTERSIGN_TOKEN_FILE": str(self.paths.tokens / "page")})
+        page = self._extra(
+            "serve-page",
+            f"http://127.0.0.1:{port}",
+            env | {"COUNTERSIGN_TOKEN_FILE": str(self.paths.tokens / "page")},
+        )
         page.local = f"http://127.0.0.1:{local}"
         return page
 
     def _extra(self, command: str, base: str, env: Mapping[str, str]) -> ExtraProcess:
         name = f"{command}-{urlsplit(base).port}"
-        record, output, errors = self.paths.run / name, self.paths.logs / f"{name}.jsonl", self.paths.logs / f"{name}.log"
-        processes.start(record, [sys.executable, "-m", "countersign", command], env=env, output=output, errors=errors, cwd=ROOT)
+        record, output, errors = (
+            self.paths.run / name,
+            self.paths.logs / f"{name}.jsonl",
+            self.paths.logs / f"{name}.log",
+        )
+        processes.start(
+            record,
+            [sys.executable, "-m", "countersign", command],
+            env=env,
+            output=output,
+            errors=errors,
+            cwd=ROOT,
+        )
         extra = ExtraProcess(base, record, output, errors)
         try:
             extra.wait_ready()

@@ -13,23 +13,41 @@ from tests.controlplane import waiting
 from tests.controlplane.api import Answer, Api, Json, path
 from tests.controlplane.objects import manifest, unique
 
-_RULE: Final = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}
+_RULE: Final = {
+    "apiGroups": [""],
+    "apiVersions": ["v1"],
+    "operations": ["CREATE"],
+    "resources": ["configmaps"],
+}
 _LABEL: Final = 'Object{metadata: Object.metadata{labels: {"sentinel": "yes"}}}'
 
 
 def settle(admin: Api, *, mutating: bool = False) -> None:
     """Waits until everything that was written before is in force. Raises StartFailed."""
     with ExitStack() as stack:
-        for probe in [_policy(admin, stack), _webhook(admin, stack), *([_mutation(admin, stack)] if mutating else [])]:
-            waiting.until(probe, "the API server was to take up its admission configuration", pause=0.05)
+        for probe in [
+            _policy(admin, stack),
+            _webhook(admin, stack),
+            *([_mutation(admin, stack)] if mutating else []),
+        ]:
+            waiting.until(
+                probe, "the API server was to take up its admission configuration", pause=0.05
+            )
 
 
 def _ask(admin: Api, name: str) -> Answer:
-    return admin.request("POST", path("configmaps", namespace="default"), manifest("ConfigMap", name), {"dryRun": "All"})
+    return admin.request(
+        "POST",
+        path("configmaps", namespace="default"),
+        manifest("ConfigMap", name),
+        {"dryRun": "All"},
+    )
 
 
 def _only(name: str) -> list[Json]:
-    return [{"name": "the-sentinel", "expression": f'object.metadata.?name.orValue("") == "{name}"'}]
+    return [
+        {"name": "the-sentinel", "expression": f'object.metadata.?name.orValue("") == "{name}"'}
+    ]
 
 
 def _create(admin: Api, stack: ExitStack, kind: str, plural: str, name: str, **parts: Any) -> None:
@@ -40,10 +58,23 @@ def _create(admin: Api, stack: ExitStack, kind: str, plural: str, name: str, **p
 def _policy(admin: Api, stack: ExitStack) -> Callable[[], bool]:
     name = unique("sentinel-policy")
     refusal = [{"expression": "false", "message": "the sentinel"}]
-    spec = {"matchConstraints": {"resourceRules": [_RULE]}, "matchConditions": _only(name), "validations": refusal}
-    _create(admin, stack, "ValidatingAdmissionPolicy", "validatingadmissionpolicies", name, spec=spec)
+    spec = {
+        "matchConstraints": {"resourceRules": [_RULE]},
+        "matchConditions": _only(name),
+        "validations": refusal,
+    }
+    _create(
+        admin, stack, "ValidatingAdmissionPolicy", "validatingadmissionpolicies", name, spec=spec
+    )
     bound = {"policyName": name, "validationActions": ["Deny"]}
-    _create(admin, stack, "ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", name, spec=bound)
+    _create(
+        admin,
+        stack,
+        "ValidatingAdmissionPolicyBinding",
+        "validatingadmissionpolicybindings",
+        name,
+        spec=bound,
+    )
     return lambda: not _ask(admin, name).ok
 
 
@@ -60,7 +91,14 @@ def _webhook(admin: Api, stack: ExitStack) -> Callable[[], bool]:
         "admissionReviewVersions": ["v1"],
         "timeoutSeconds": 1,
     }
-    _create(admin, stack, "ValidatingWebhookConfiguration", "validatingwebhookconfigurations", name, webhooks=[webhook])
+    _create(
+        admin,
+        stack,
+        "ValidatingWebhookConfiguration",
+        "validatingwebhookconfigurations",
+        name,
+        webhooks=[webhook],
+    )
     return lambda: not _ask(admin, name).ok
 
 
@@ -70,8 +108,17 @@ def _mutation(admin: Api, stack: ExitStack) -> Callable[[], bool]:
         "matchConstraints": {"resourceRules": [_RULE]},
         "matchConditions": _only(name),
         "reinvocationPolicy": "Never",
-        "mutations": [{"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": _LABEL}}],
+        "mutations": [
+            {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": _LABEL}}
+        ],
     }
     _create(admin, stack, "MutatingAdmissionPolicy", "mutatingadmissionpolicies", name, spec=spec)
-    _create(admin, stack, "MutatingAdmissionPolicyBinding", "mutatingadmissionpolicybindings", name, spec={"policyName": name})
+    _create(
+        admin,
+        stack,
+        "MutatingAdmissionPolicyBinding",
+        "mutatingadmissionpolicybindings",
+        name,
+        spec={"policyName": name},
+    )
     return lambda: "sentinel" in _ask(admin, name).body["metadata"].get("labels", {})

@@ -9,7 +9,14 @@ from pathlib import Path
 from tests.controlplane.paths import ROOT
 
 PACKAGE = "controller/countersign"
-IMAGE_INPUTS = (PACKAGE, "deploy/Dockerfile", "deploy/build-image", "deploy/image", "pyproject.toml", "requirements.lock")
+IMAGE_INPUTS = (
+    PACKAGE,
+    "deploy/Dockerfile",
+    "deploy/build-image",
+    "deploy/image",
+    "pyproject.toml",
+    "requirements.lock",
+)
 
 
 def files(names: Iterable[str]) -> list[Path]:
@@ -17,7 +24,11 @@ def files(names: Iterable[str]) -> list[Path]:
     found: list[Path] = []
     for name in names:
         place = ROOT / name
-        found += sorted(file for file in place.rglob("*") if file.is_file()) if place.is_dir() else [place]
+        found += (
+            sorted(file for file in place.rglob("*") if file.is_file())
+            if place.is_dir()
+            else [place]
+        )
     return [file for file in found if "__pycache__" not in file.parts and file.exists()]
 
 

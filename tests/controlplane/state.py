@@ -28,7 +28,9 @@ class State:
 
 def kind_of(text: str) -> Kind:
     if text not in KINDS:
-        raise HarnessError(f"CLUSTER is {text!r}: it takes `local` (plain processes, the default) or `kind` (a cluster in Docker)")
+        raise HarnessError(
+            f"CLUSTER is {text!r}: it takes `local` (plain processes, the default) or `kind` (a cluster in Docker)"
+        )
     return text
 
 
@@ -42,7 +44,9 @@ def load(layout: Layout) -> State | None:
 def demand(layout: Layout) -> State:
     state = load(layout)
     if state is None:
-        raise HarnessError(f"no cluster is up in {layout.state}: run `make up` (CLUSTER=local or kind)")
+        raise HarnessError(
+            f"no cluster is up in {layout.state}: run `make up` (CLUSTER=local or kind)"
+        )
     return state
 
 

@@ -23,20 +23,26 @@ def alone(layout: Layout, progress: Progress) -> Iterator[None]:
     The lock lies in the cache, since `down` removes the folder.
     """
     place = cache.folder() / "locks" / layout.kind_name
-    with files.lock(place, lambda: progress.say("  waiting for another `up` or `down` of this checkout")):
+    with files.lock(
+        place, lambda: progress.say("  waiting for another `up` or `down` of this checkout")
+    ):
         yield
 
 
 def prepare(layout: Layout, kind: state.Kind, progress: Progress) -> LocalBackend | KindBackend:
     known = state.load(layout)
     if known is not None and known.kind != kind:
-        raise HarnessError(f"a {known.kind} cluster is up in {layout.state}; `make down` first, then `make up CLUSTER={kind}`")
+        raise HarnessError(
+            f"a {known.kind} cluster is up in {layout.state}; `make down` first, then `make up CLUSTER={kind}`"
+        )
     if kind == "local":
         return LocalBackend.prepare(layout, known, progress)
     return KindBackend.prepare(layout, known, progress)
 
 
-def up(layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool = False) -> LocalBackend | KindBackend:
+def up(
+    layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool = False
+) -> LocalBackend | KindBackend:
     """Makes the cluster be there and Countersign be in force; goes on where an interrupted one
     stopped. `bare` leaves Countersign out.
     """
@@ -58,7 +64,13 @@ def up(layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool = Fal
     return backend
 
 
-def _install(layout: Layout, backend: LocalBackend | KindBackend, admin: Api, everybody: People, progress: Progress) -> None:
+def _install(
+    layout: Layout,
+    backend: LocalBackend | KindBackend,
+    admin: Api,
+    everybody: People,
+    progress: Progress,
+) -> None:
     with progress.step("registering Reviewers and AgentIdentities"):
         # First, so that the operator compiles all guards once.
         chart.define(admin)

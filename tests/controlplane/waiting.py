@@ -30,7 +30,9 @@ def until(
         time.sleep(pause)
 
 
-def until_nothing(obstacle: Callable[[], str], what: str, *, timeout: float = 30, pause: float = 0.1) -> None:
+def until_nothing(
+    obstacle: Callable[[], str], what: str, *, timeout: float = 30, pause: float = 0.1
+) -> None:
     """Until nothing stands in the way; else the error names the last obstacle."""
     last = ""
 
@@ -46,8 +48,14 @@ def refused(ask, what: str) -> None:
     """Until a dry run says no: the operator compiles a new environment or identity, and the API
     server takes that up.
     """
-    until_nothing(lambda: f"let through: {answer}" if (answer := ask()).ok and not answer.would_wait else "", f"{what} was to be refused")
+    until_nothing(
+        lambda: f"let through: {answer}" if (answer := ask()).ok and not answer.would_wait else "",
+        f"{what} was to be refused",
+    )
 
 
 def allowed(ask, what: str) -> None:
-    until_nothing(lambda: "" if (answer := ask()).ok and not answer.would_wait else str(answer), f"{what} was to be let through")
+    until_nothing(
+        lambda: "" if (answer := ask()).ok and not answer.would_wait else str(answer),
+        f"{what} was to be let through",
+    )

@@ -13,10 +13,16 @@ ONE = change_request()
 PEOPLE = tuple(person(name) for name in ("alice", "bob", "carol", "dave"))
 
 
-def state(request: ChangeRequest, *objects: object, now: datetime = LATER, **options: Any) -> Standing:
+def state(
+    request: ChangeRequest, *objects: object, now: datetime = LATER, **options: Any
+) -> Standing:
     return standing(request, snapshot(request, *objects), now, **options)
 
 
 BOTH = change_request(environments=("a", "b"), required=1)
 SRE, WEB = environment("a", teams=("sre",)), environment("b", teams=("web",))
-TEAMS = (person("bob", teams=("sre",)), person("carol", teams=("web",)), person("dave", teams=("sre", "web")))
+TEAMS = (
+    person("bob", teams=("sre",)),
+    person("carol", teams=("web",)),
+    person("dave", teams=("sre", "web")),
+)

@@ -17,22 +17,45 @@ from countersign.decision.setting_validation import check_reviewer
 from countersign.decision.votes import ApprovalRefused, Fault
 from countersign.decision.weakening import adds_confirming_keys
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Change, Losses, Meta, ProtectFrom, Requester, Reviewer, ReviewerKey
+from countersign.resources.types import (
+    Change,
+    Losses,
+    Meta,
+    ProtectFrom,
+    Requester,
+    Reviewer,
+    ReviewerKey,
+)
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM
 from countersign.signatures.statement import render
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import HOUR, MINUTE, NOW, approval, change_request, environment, identity, person, snapshot, user
+from tests.support.objects import (
+    HOUR,
+    MINUTE,
+    NOW,
+    approval,
+    change_request,
+    environment,
+    identity,
+    person,
+    snapshot,
+    user,
+)
 from tests.support.signing import SoftwareKey
 
 TOKEN = SoftwareAuthenticator("ed25519")
-PAGE = Page("countersign.example.com", "system:serviceaccount:countersign:countersign-page", 90 * 24 * HOUR)
+PAGE = Page(
+    "countersign.example.com", "system:serviceaccount:countersign:countersign-page", 90 * 24 * HOUR
+)
 DAVE = user("dave@example.com")
 TOUCHED = environment(protect_from=ProtectFrom.PEOPLE, people_confirm=True)
 BY_DAVE = change_request(requester=Requester(DAVE.username, DAVE.username))
 
 
 def dave(key=TOKEN, **fields):
-    return Reviewer(Meta("dave"), (DAVE.username,), (), (), (ReviewerKey("yubikey", key.public_key),), **fields)
+    return Reviewer(
+        Meta("dave"), (DAVE.username,), (), (), (ReviewerKey("yubikey", key.public_key),), **fields
+    )
 
 
 def confirmation(request=BY_DAVE, by="dave", key=TOKEN, **fields):
@@ -57,7 +80,16 @@ def test_a_touch_lets_ones_own_change_through():
     assert state(here).tally.votes == (), "two people stay two people"
     deletion = Deletion(BY_DAVE.target, Change(BY_DAVE.change.old), {}, {}, "")
     who = here.directory.identify(DAVE)
-    facts = Facts(who, DAVE, deletion, here, NOW + 2 * MINUTE, HOUR, Hold((TOUCHED,), ()), losses={BY_DAVE.target: Losses(2, 1)})
+    facts = Facts(
+        who,
+        DAVE,
+        deletion,
+        here,
+        NOW + 2 * MINUTE,
+        HOUR,
+        Hold((TOUCHED,), ()),
+        losses={BY_DAVE.target: Losses(2, 1)},
+    )
     verdict = decide(facts)
     assert isinstance(verdict, Permit)
     assert verdict.reason is Reason.CONFIRMED
@@ -92,11 +124,20 @@ def test_whose_only_key_has_expired_is_told_who_else_can_sign():
 def test_where_only_hardware_keys_sign_no_passkey_confirms():
     """It may be a copy on another device (docs/page.md)."""
     passkey = SoftwareAuthenticator("ecdsa", PAGE.host)
-    signed = replace(confirmation(), signature=passkey.sign_in_browser(render(BY_DAVE).encode(), CONFIRM))
-    both = replace(dave(), confirming_keys=(*dave().confirming_keys, ReviewerKey("phone", passkey.public_key)))
+    signed = replace(
+        confirmation(), signature=passkey.sign_in_browser(render(BY_DAVE).encode(), CONFIRM)
+    )
+    both = replace(
+        dave(), confirming_keys=(*dave().confirming_keys, ReviewerKey("phone", passkey.public_key))
+    )
     for strict in (False, True):
-        held = environment(protect_from=ProtectFrom.PEOPLE, people_confirm=True, hardware_keys_only=strict)
-        alone, here = (replace(snapshot(each, person("bob"), held, BY_DAVE, signed), page=PAGE) for each in (dave(passkey), both))
+        held = environment(
+            protect_from=ProtectFrom.PEOPLE, people_confirm=True, hardware_keys_only=strict
+        )
+        alone, here = (
+            replace(snapshot(each, person("bob"), held, BY_DAVE, signed), page=PAGE)
+            for each in (dave(passkey), both)
+        )
         assert state(here).phase is (Phase.PENDING if strict else Phase.USABLE)
         assert state(alone).tally.confirmer == ("" if strict else "dave")
     with pytest.raises(ApprovalRefused) as caught:
@@ -105,21 +146,54 @@ def test_where_only_hardware_keys_sign_no_passkey_confirms():
 
 
 KIROS = change_request()
-SETTING = replace(BY_DAVE.target, group="kube-countersign.dev", resource="protectedenvironments", name="default")
+SETTING = replace(
+    BY_DAVE.target, group="kube-countersign.dev", resource="protectedenvironments", name="default"
+)
 
 
 @pytest.mark.parametrize(
     ("request_", "signed", "creator", "held", "fault"),
     [
         pytest.param(KIROS, confirmation(KIROS), DAVE, TOUCHED, Fault.NOT_OWN, id="for an agent"),
-        pytest.param(BY_DAVE, confirmation(by="bob", key=None), user("bob@example.com"), TOUCHED, Fault.NOT_OWN, id="by somebody else"),
         pytest.param(
-            BY_DAVE, confirmation(), DAVE, environment(protect_from=ProtectFrom.PEOPLE), Fault.NOT_OWN, id="where two people must agree"
+            BY_DAVE,
+            confirmation(by="bob", key=None),
+            user("bob@example.com"),
+            TOUCHED,
+            Fault.NOT_OWN,
+            id="by somebody else",
         ),
-        pytest.param(BY_DAVE, confirmation(namespace=APPROVE), DAVE, TOUCHED, Fault.SIGNATURE, id="signed as an approval"),
-        pytest.param(BY_DAVE, confirmation(text="another"), DAVE, TOUCHED, Fault.SIGNATURE, id="of another text"),
         pytest.param(
-            BY_DAVE, confirmation(key=SoftwareAuthenticator("ed25519")), DAVE, TOUCHED, Fault.UNKNOWN_KEY, id="a key made in software"
+            BY_DAVE,
+            confirmation(),
+            DAVE,
+            environment(protect_from=ProtectFrom.PEOPLE),
+            Fault.NOT_OWN,
+            id="where two people must agree",
+        ),
+        pytest.param(
+            BY_DAVE,
+            confirmation(namespace=APPROVE),
+            DAVE,
+            TOUCHED,
+            Fault.SIGNATURE,
+            id="signed as an approval",
+        ),
+        pytest.param(
+            BY_DAVE,
+            confirmation(text="another"),
+            DAVE,
+            TOUCHED,
+            Fault.SIGNATURE,
+            id="of another text",
+        ),
+        pytest.param(
+            BY_DAVE,
+            confirmation(key=SoftwareAuthenticator("ed25519")),
+            DAVE,
+            TOUCHED,
+            Fault.UNKNOWN_KEY,
+            id="a key made in software",
         ),
         pytest.param(
             change_request(requester=BY_DAVE.requester, target=SETTING),
@@ -136,7 +210,9 @@ def test_what_no_touch_lets_through(request_, signed, creator, held, fault):
     with pytest.raises(ApprovalRefused) as caught:
         check(signed, request_, creator, world(held=held, request=request_), NOW + MINUTE)
     assert caught.value.fault is fault
-    assert state(world(signed, held=held, request=request_), request_).phase is Phase.PENDING, "nor does it count if it is there"
+    assert state(world(signed, held=held, request=request_), request_).phase is Phase.PENDING, (
+        "nor does it count if it is there"
+    )
 
 
 def test_nobody_else_sends_it():
@@ -162,7 +238,9 @@ def test_whoever_is_an_agent_now_confirms_nothing():
         TOUCHED,
         BY_DAVE,
         confirmation(),
-        identity("bot", *[replace(identity().subjects[0], kind="User", namespace="", name=DAVE.username)]),
+        identity(
+            "bot", *[replace(identity().subjects[0], kind="User", namespace="", name=DAVE.username)]
+        ),
     )
     assert state(here).phase is Phase.PENDING
 
@@ -172,7 +250,9 @@ def test_each_such_key_needs_a_second_person():
     assert adds_confirming_keys(None, dave())
     assert adds_confirming_keys(without, dave())
     assert adds_confirming_keys(dave(), dave(SoftwareAuthenticator("ed25519")))
-    assert adds_confirming_keys(dave(), replace(dave(), usernames=(DAVE.username, "root"))), "root's changes would pass by dave's key"
+    assert adds_confirming_keys(dave(), replace(dave(), usernames=(DAVE.username, "root"))), (
+        "root's changes would pass by dave's key"
+    )
     assert not adds_confirming_keys(dave(), dave())
     assert not adds_confirming_keys(dave(), without)
     assert not adds_confirming_keys(None, person("erin"))
@@ -182,5 +262,7 @@ def test_it_has_to_be_a_key_that_somebody_touches():
     (error,) = check_reviewer(dave(SoftwareKey.of("dave")), world(), NOW).errors
     assert "which an agent with this person's login could use" in error
     assert check_reviewer(dave(), world(), NOW).errors == ()
-    (taken,) = check_reviewer(replace(dave(), meta=Meta("eve"), usernames=("eve",)), world(), NOW).errors
+    (taken,) = check_reviewer(
+        replace(dave(), meta=Meta("eve"), usernames=("eve",)), world(), NOW
+    ).errors
     assert "belongs to the Reviewer dave already" in taken

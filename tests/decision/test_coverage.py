@@ -39,7 +39,13 @@ WORLD = snapshot(
 
 def deletion(kind, name="x", *, within="", home="", labels=None):
     resource, _, group = kind.partition(".")
-    return Deletion(Target(group, "v1", resource, name, within, "uid"), Change("sha256:x"), labels or {}, {}, home or within)
+    return Deletion(
+        Target(group, "v1", resource, name, within, "uid"),
+        Change("sha256:x"),
+        labels or {},
+        {},
+        home or within,
+    )
 
 
 def names(environments):
@@ -67,7 +73,9 @@ MATCHING = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("change", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHING])
+@pytest.mark.parametrize(
+    ("change", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHING]
+)
 def test_which_environments_a_deletion_touches(change, expected):
     assert names(matching(change, WORLD, AN_AGENT)) == expected
 
@@ -80,12 +88,25 @@ def test_what_takes_data_along_is_held_whatever_its_kind():
     assert names(matching(inside, WORLD, AN_AGENT, losses=Losses())) == {"default", "team"}
     owned = replace(namespace("payments", {"team": "payments"}), owners=frozenset({"uid"}))
     world = replace(WORLD, namespaces={**WORLD.namespaces, "payments": owned})
-    assert names(matching(deletion("tenants.capsule.clastix.io"), world, AN_AGENT)) == {"default", "team"}
-    assert names(matching(deletion("things.example.com"), world, AN_AGENT, losses=Losses())) == {"default", "team"}
-    assert names(matching(deletion("fleets.fleet.io"), world, AN_AGENT, losses=Losses())) == {"default", "prod", "team"}
+    assert names(matching(deletion("tenants.capsule.clastix.io"), world, AN_AGENT)) == {
+        "default",
+        "team",
+    }
+    assert names(matching(deletion("things.example.com"), world, AN_AGENT, losses=Losses())) == {
+        "default",
+        "team",
+    }
+    assert names(matching(deletion("fleets.fleet.io"), world, AN_AGENT, losses=Losses())) == {
+        "default",
+        "prod",
+        "team",
+    }
     assert names(matching(deletion("things.example.com"), world, AN_AGENT)) == set()
     shop = Losses(volumes=1, namespaces=("shop",))
-    assert names(matching(deletion("things.example.com"), WORLD, AN_AGENT, losses=shop)) == {"default", "prod"}
+    assert names(matching(deletion("things.example.com"), WORLD, AN_AGENT, losses=shop)) == {
+        "default",
+        "prod",
+    }
 
 
 def test_default_is_among_them_once_where_it_is_there():
@@ -154,20 +175,36 @@ A_CONTROLLER = Machine("system:kube-controller-manager", builtin=True)
 
 
 @pytest.mark.parametrize(
-    ("who", "held"), [(AN_AGENT, {AGENTS, PEOPLE, EVERYONE}), (A_HUMAN, {PEOPLE, EVERYONE}), (A_MACHINE, {EVERYONE}), (A_CONTROLLER, set())]
+    ("who", "held"),
+    [
+        (AN_AGENT, {AGENTS, PEOPLE, EVERYONE}),
+        (A_HUMAN, {PEOPLE, EVERYONE}),
+        (A_MACHINE, {EVERYONE}),
+        (A_CONTROLLER, set()),
+    ],
 )
 def test_whom_each_level_holds_back(who, held):
     assert {level for level in ProtectFrom if protects_from(level, who)} == held
 
 
-EXCEPTED = (account("ci", "deployer"), Subject(SubjectKind.USER, "bob@*"), Subject(SubjectKind.GROUP, "ops"), account("agents", "kiro"))
+EXCEPTED = (
+    account("ci", "deployer"),
+    Subject(SubjectKind.USER, "bob@*"),
+    Subject(SubjectKind.GROUP, "ops"),
+    account("agents", "kiro"),
+)
 
 
 @pytest.mark.parametrize(
     ("who", "info", "held", "excepted"),
     [
         (A_MACHINE, user(A_MACHINE.username), set(), {"all"}),
-        (replace(A_MACHINE, username="system:serviceaccount:ci:other"), user("system:serviceaccount:ci:other"), {"all"}, set()),
+        (
+            replace(A_MACHINE, username="system:serviceaccount:ci:other"),
+            user("system:serviceaccount:ci:other"),
+            {"all"},
+            set(),
+        ),
         (A_HUMAN, user(A_HUMAN.username), set(), {"all"}),
         (Human("Bob@example.com", ""), user("Bob@example.com"), {"all"}, set()),
         (Human("carol", ""), user("carol", "ops"), set(), {"all"}),
@@ -182,13 +219,20 @@ def test_except_is_never_for_agents(who, info, held, excepted):
 
 
 def test_each_environment_excepts_for_itself():
-    result = hold((environment("a", PEOPLE, exceptions=EXCEPTED), environment("b", PEOPLE)), A_HUMAN, user(A_HUMAN.username))
+    result = hold(
+        (environment("a", PEOPLE, exceptions=EXCEPTED), environment("b", PEOPLE)),
+        A_HUMAN,
+        user(A_HUMAN.username),
+    )
     assert (names(result.environments), names(result.excepted)) == ({"b"}, {"a"})
 
 
 def test_who_signs_for_a_new_voice():
     world = snapshot(
-        environment(teams=("ops",)), environment("open"), environment("sre", teams=("sre", "dba")), environment("web", teams=("web",))
+        environment(teams=("ops",)),
+        environment("open"),
+        environment("sre", teams=("sre", "dba")),
+        environment("web", teams=("web",)),
     )
     assert names(signing_for(person("erin", teams=("dba",)), world)) == {"default", "open", "sre"}
     assert names(signing_for(person("erin"), world)) == {"default", "open"}

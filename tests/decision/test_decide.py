@@ -22,7 +22,19 @@ from countersign.resources.types import (
     Target,
 )
 from countersign.signatures.statement import act_of
-from tests.support.objects import HOUR, KIRO, MINUTE, NOW, approval, change_request, environment, namespace, person, snapshot, user
+from tests.support.objects import (
+    HOUR,
+    KIRO,
+    MINUTE,
+    NOW,
+    approval,
+    change_request,
+    environment,
+    namespace,
+    person,
+    snapshot,
+    user,
+)
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 DEFAULT = environment()
@@ -31,7 +43,13 @@ OLD = HOME.digest
 REQUEST = change_request(change=Change(old=OLD))
 LATER = NOW + 30 * MINUTE
 NAMESPACE = Deletion(REQUEST.target, Change(old=OLD), {}, {}, "")
-CLAIM = Deletion(Target("", "v1", "persistentvolumeclaims", "data", "payments", "claim-1"), Change(old="sha256:c"), {}, {}, "payments")
+CLAIM = Deletion(
+    Target("", "v1", "persistentvolumeclaims", "data", "payments", "claim-1"),
+    Change(old="sha256:c"),
+    {},
+    {},
+    "payments",
+)
 
 
 def facts(change=NAMESPACE, *objects, **fields):
@@ -67,19 +85,28 @@ def withheld(found):
 
 # ── 1 and 2 ───────────────────────────────────────────────────────────────────────────────────────
 
-SETTING = Setting(Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin"), Change(new="sha256:n"), Operation.CREATE)
+SETTING = Setting(
+    Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin"),
+    Change(new="sha256:n"),
+    Operation.CREATE,
+)
 
 
 def test_agents_never_write_our_settings_signed_for_or_not():
     signed = change_request(operation="CREATE", target=SETTING.target, change=SETTING.change)
     for held in (Hold((), ()), Hold((), (DEFAULT,)), Hold((DEFAULT,), ())):
-        assert withheld(decide(facts(SETTING, signed, approval(signed), hold=held))).reason is Reason.FORBIDDEN
+        assert (
+            withheld(decide(facts(SETTING, signed, approval(signed), hold=held))).reason
+            is Reason.FORBIDDEN
+        )
 
 
 def test_what_nothing_holds_is_let_through():
     assert permitted(decide(facts(hold=Hold((), ())))) is Reason.NOT_HELD
     assert permitted(decide(facts(hold=Hold((), (DEFAULT,))))) is Reason.EXCEPTED
-    assert withheld(decide(facts(hold=Hold((DEFAULT,), (environment("x"),))))).reason is Reason.PENDING
+    assert (
+        withheld(decide(facts(hold=Hold((DEFAULT,), (environment("x"),))))).reason is Reason.PENDING
+    )
 
 
 def test_settings_are_judged_elsewhere():
@@ -156,7 +183,9 @@ def test_nothing_else_passes(fields):
 
 
 def test_only_the_last_round_counts():
-    second = replace(change_request(change=Change(old=OLD), round=2), meta=Meta("second", created=NOW))
+    second = replace(
+        change_request(change=Change(old=OLD), round=2), meta=Meta("second", created=NOW)
+    )
     world = (REQUEST, approval(REQUEST), second)
     found = withheld(decide(facts(NAMESPACE, *world)))
     assert (found.request, found.next_round) == (second, 0)
@@ -168,11 +197,18 @@ def test_only_the_last_round_counts():
 def test_an_update_loses_nothing_so_a_count_of_its_namespace_does_not_end_it():
     change = Relabelling(NAMESPACE.target, Change(old="sha256:o", new="sha256:n"), {"a": "b"}, {})
     request = change_request(operation="UPDATE", change=change.change, losses=Losses())
-    assert permitted(decide(facts(change, request, approval(request), **losing(9, 9)))) is Reason.APPROVED
+    assert (
+        permitted(decide(facts(change, request, approval(request), **losing(9, 9))))
+        is Reason.APPROVED
+    )
 
 
 def test_a_load_balancer_that_nobody_counted_before_an_upgrade_ends_no_request():
-    service = replace(NAMESPACE, target=Target("", "v1", "services", "web", "payments", "service-1"), held_in="payments")
+    service = replace(
+        NAMESPACE,
+        target=Target("", "v1", "services", "web", "payments", "service-1"),
+        held_in="payments",
+    )
     request = change_request(target=service.target, change=service.change, losses=Losses(volumes=0))
     found = facts(service, request, approval(request), losses={service.target: Losses(0, 1)})
     assert permitted(decide(found)) is Reason.APPROVED
@@ -232,7 +268,12 @@ def test_audit_lets_through_what_only_it_would_hold():
 def test_audit_neither_helps_nor_hinders_others():
     waiting = withheld(decide(facts(hold=Hold((AUDIT, DEFAULT), ()))))
     assert waiting.held == (DEFAULT,)
-    assert permitted(decide(facts(NAMESPACE, REQUEST, approval(REQUEST), hold=Hold((AUDIT, DEFAULT), ())))) is Reason.APPROVED
+    assert (
+        permitted(
+            decide(facts(NAMESPACE, REQUEST, approval(REQUEST), hold=Hold((AUDIT, DEFAULT), ())))
+        )
+        is Reason.APPROVED
+    )
 
 
 # ── 6: refused ────────────────────────────────────────────────────────────────────────────────────
@@ -246,13 +287,35 @@ NO = approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.REJECT)
     [
         pytest.param((), LATER, Reason.PENDING, 0, id="waits"),
         pytest.param((), REQUEST.expires_at, Reason.PENDING, 2, id="expired: the next round opens"),
-        pytest.param((approval(REQUEST, at=NOW),), NOW + HOUR, Reason.PENDING, 2, id="not used in time: the next round opens"),
+        pytest.param(
+            (approval(REQUEST, at=NOW),),
+            NOW + HOUR,
+            Reason.PENDING,
+            2,
+            id="not used in time: the next round opens",
+        ),
         pytest.param((approval(REQUEST), NO), LATER, Reason.REJECTED, 0, id="rejected"),
-        pytest.param((NO,), REJECTED_AT + HOUR - timedelta(seconds=1), Reason.REJECTED, 0, id="rejected, within the cool-off"),
-        pytest.param((NO,), REJECTED_AT + HOUR, Reason.PENDING, 2, id="after the cool-off the next round opens"),
+        pytest.param(
+            (NO,),
+            REJECTED_AT + HOUR - timedelta(seconds=1),
+            Reason.REJECTED,
+            0,
+            id="rejected, within the cool-off",
+        ),
+        pytest.param(
+            (NO,),
+            REJECTED_AT + HOUR,
+            Reason.PENDING,
+            2,
+            id="after the cool-off the next round opens",
+        ),
         pytest.param((NO,), REQUEST.expires_at + HOUR, Reason.PENDING, 2, id="long after"),
         pytest.param(
-            (replace(NO, meta=Meta("no")),), REQUEST.expires_at + HOUR, Reason.REJECTED, 0, id="a rejection without a time stands"
+            (replace(NO, meta=Meta("no")),),
+            REQUEST.expires_at + HOUR,
+            Reason.REJECTED,
+            0,
+            id="a rejection without a time stands",
         ),
     ],
 )
@@ -260,12 +323,19 @@ def test_when_the_next_round_opens(signed, now, reason, next_round):
     found = withheld(decide(facts(NAMESPACE, REQUEST, *signed, now=now)))
     assert (found.reason, found.next_round, found.request) == (reason, next_round, REQUEST)
     if reason is Reason.REJECTED:
-        assert found.until == (NO.meta.created + HOUR if NO.meta.created and signed[-1].meta.created else None)
+        assert found.until == (
+            NO.meta.created + HOUR if NO.meta.created and signed[-1].meta.created else None
+        )
 
 
 def test_the_first_round_is_opened_where_there_is_none():
     found = withheld(decide(facts()))
-    assert (found.reason, found.next_round, found.request, found.held) == (Reason.PENDING, 1, None, (DEFAULT,))
+    assert (found.reason, found.next_round, found.request, found.held) == (
+        Reason.PENDING,
+        1,
+        None,
+        (DEFAULT,),
+    )
 
 
 def test_a_generated_name_cannot_be_signed_for():
@@ -274,24 +344,43 @@ def test_a_generated_name_cannot_be_signed_for():
     assert (found.reason, found.next_round) == (Reason.FORBIDDEN, 0)
     assert "metadata.name" in found.sentence
     assert withheld(decide(facts(SETTING, who=human))).reason is Reason.PENDING
-    assert permitted(decide(facts(replace(SETTING, generated=True), who=human, hold=Hold((), ())))) is Reason.NOT_HELD
+    assert (
+        permitted(decide(facts(replace(SETTING, generated=True), who=human, hold=Hold((), ()))))
+        is Reason.NOT_HELD
+    )
 
 
 def test_a_shared_admin_account_needs_one_more_though_its_agent_asked():
     """The agent and the human behind it may bear one name, and so share an act."""
-    request = change_request(change=Change(old=OLD), requester=Requester("admin", "admin", ("kiro",), ("alice",)))
+    request = change_request(
+        change=Change(old=OLD), requester=Requester("admin", "admin", ("kiro",), ("alice",))
+    )
     agent, human = Agent("admin", ("kiro",), ("alice",), "admin"), Human("admin", "")
     world = (request, approval(request))
-    assert permitted(decide(facts(NAMESPACE, *world, who=agent, user=user("admin")))) is Reason.APPROVED
-    assert withheld(decide(facts(NAMESPACE, *world, who=human, user=user("admin")))).reason is Reason.PENDING
+    assert (
+        permitted(decide(facts(NAMESPACE, *world, who=agent, user=user("admin"))))
+        is Reason.APPROVED
+    )
+    assert (
+        withheld(decide(facts(NAMESPACE, *world, who=human, user=user("admin")))).reason
+        is Reason.PENDING
+    )
 
 
 def test_a_person_is_not_a_requester_under_another_name():
-    request = change_request(change=Change(old=OLD), requester=Requester("bob@example.com", "bob@example.com"))
+    request = change_request(
+        change=Change(old=OLD), requester=Requester("bob@example.com", "bob@example.com")
+    )
     bob = Human("bob@example.com", "bob")
     people = (person("bob", usernames=("bob@example.com", "oidc:bob")), person("carol"))
-    assert withheld(decide(facts(NAMESPACE, request, approval(request), *people, who=bob))).reason is Reason.PENDING
-    assert permitted(decide(facts(NAMESPACE, request, approval(request, "carol"), *people, who=bob))) is Reason.APPROVED
+    assert (
+        withheld(decide(facts(NAMESPACE, request, approval(request), *people, who=bob))).reason
+        is Reason.PENDING
+    )
+    assert (
+        permitted(decide(facts(NAMESPACE, request, approval(request, "carol"), *people, who=bob)))
+        is Reason.APPROVED
+    )
 
 
 def test_each_environment_needs_its_own():
@@ -299,5 +388,22 @@ def test_each_environment_needs_its_own():
     request = change_request(change=Change(old=OLD), environments=("sre", "web"))
     people = (person("bob", teams=("sre",)), person("carol", teams=("web",)))
     both = (sre, web)
-    assert withheld(decide(facts(NAMESPACE, request, approval(request), *both, *people))).reason is Reason.PENDING
-    assert permitted(decide(facts(NAMESPACE, request, approval(request), approval(request, "carol"), *both, *people))) is Reason.APPROVED
+    assert (
+        withheld(decide(facts(NAMESPACE, request, approval(request), *both, *people))).reason
+        is Reason.PENDING
+    )
+    assert (
+        permitted(
+            decide(
+                facts(
+                    NAMESPACE,
+                    request,
+                    approval(request),
+                    approval(request, "carol"),
+                    *both,
+                    *people,
+                )
+            )
+        )
+        is Reason.APPROVED
+    )

@@ -9,7 +9,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent, Directory, Human, Machine, exact_username, glob, matches
+from countersign.decision.identify import (
+    BUILTIN_CONTROLLERS,
+    Agent,
+    Directory,
+    Human,
+    Machine,
+    exact_username,
+    glob,
+    matches,
+)
 from countersign.resources.types import Subject, SubjectKind
 from tests.support.objects import KIRO, account, identity, person, user
 
@@ -30,14 +39,39 @@ def group(name):
 
 MATCHES = [
     ("an account by its full name", account("agents", "kiro"), user(KIRO), True),
-    ("an account of that name elsewhere", account("agents", "kiro"), user("system:serviceaccount:other:kiro"), False),
+    (
+        "an account of that name elsewhere",
+        account("agents", "kiro"),
+        user("system:serviceaccount:other:kiro"),
+        False,
+    ),
     ("an account whose name goes on", account("agents", "kiro"), user(KIRO + "2"), False),
-    ("all accounts of a namespace", account("agents", "*"), user("system:serviceaccount:agents:any"), True),
-    ("not those of a namespace that begins alike", account("agents", "*"), user("system:serviceaccount:agents2:any"), False),
+    (
+        "all accounts of a namespace",
+        account("agents", "*"),
+        user("system:serviceaccount:agents:any"),
+        True,
+    ),
+    (
+        "not those of a namespace that begins alike",
+        account("agents", "*"),
+        user("system:serviceaccount:agents2:any"),
+        False,
+    ),
     ("a user by name", named("kiro"), user("kiro"), True),
     ("a user in other letters", named("kiro"), user("Kiro"), True),
-    ("a user in other letters than its glob", named("Cursor-*@example.com"), user("cursor-7@Example.com"), True),
-    ("a question mark takes a letter that has two in capitals", named("kiro-?"), user("kiro-\u00df"), True),
+    (
+        "a user in other letters than its glob",
+        named("Cursor-*@example.com"),
+        user("cursor-7@Example.com"),
+        True,
+    ),
+    (
+        "a question mark takes a letter that has two in capitals",
+        named("kiro-?"),
+        user("kiro-\u00df"),
+        True,
+    ),
     ("a group's name in other letters is another group", group("ai"), user("x", "AI"), False),
     ("a glob is anchored at its end", named("arn:*:kiro"), user("arn:aws:kiro/x"), False),
     ("a glob is anchored at its start", named("kiro/*"), user("not-kiro/x"), False),
@@ -60,7 +94,9 @@ MATCHES = [
 ]
 
 
-@pytest.mark.parametrize(("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES])
+@pytest.mark.parametrize(
+    ("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES]
+)
 def test_a_subject_matches(subject, who, expected):
     assert matches(subject, who) is expected
     found = Directory([identity("x", subject)], []).identify(who)
@@ -110,12 +146,16 @@ def test_built_in_controllers_are_a_literal_list():
         ("serviceaccount:default:namespace-controller", False),
         ("kube-scheduler", False),
     ):
-        assert identify(user(f"system:{name}"), [], []) == Machine(f"system:{name}", builtin=builtin)
+        assert identify(user(f"system:{name}"), [], []) == Machine(
+            f"system:{name}", builtin=builtin
+        )
     assert not any("*" in name for name in BUILTIN_CONTROLLERS)
 
 
 def test_an_agent_is_an_agent_though_a_reviewer_bears_the_name():
-    found = identify(user("bob@example.com", "ai-agents"), [identity("a", group("ai-agents"))], [person("bob")])
+    found = identify(
+        user("bob@example.com", "ai-agents"), [identity("a", group("ai-agents"))], [person("bob")]
+    )
     assert isinstance(found, Agent)
 
 
@@ -126,12 +166,22 @@ def test_a_human_is_the_person_of_that_username():
 
 
 def test_all_identities_that_match_give_their_sponsors():
-    identities = [identity("kiro", sponsors=("zoe", "alice")), identity("a", group("ai-agents")), identity("other", sponsors=("eve",))]
-    assert identify(user(KIRO, "ai-agents"), identities, []) == Agent(KIRO, ("a", "kiro"), ("alice", "zoe"), KIRO)
+    identities = [
+        identity("kiro", sponsors=("zoe", "alice")),
+        identity("a", group("ai-agents")),
+        identity("other", sponsors=("eve",)),
+    ]
+    assert identify(user(KIRO, "ai-agents"), identities, []) == Agent(
+        KIRO, ("a", "kiro"), ("alice", "zoe"), KIRO
+    )
 
 
 def test_under_sponsor_from_username_the_human_is_the_sponsor():
-    found = identify(user("alice@example.com"), [identity("a", named("*@example.com"), sponsors=("bob",), sponsor_from_username=True)], [])
+    found = identify(
+        user("alice@example.com"),
+        [identity("a", named("*@example.com"), sponsors=("bob",), sponsor_from_username=True)],
+        [],
+    )
     assert found.sponsors == ("alice@example.com", "bob")
 
 
@@ -148,7 +198,11 @@ def test_under_sponsor_from_username_the_human_is_the_sponsor():
         ((named('["x/Group:g"]'),), '["x/Group:g"]', json.dumps('["x/Group:g"]')),
         # A human may bear the same name: what the agent may do is no act of the human's.
         ((named("kiro", groups=("g",)),), "kiro", '["x/User:kiro"]'),
-        ((Subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents", groups=("g",)),), KIRO, f'["x/ServiceAccount:{KIRO}"]'),
+        (
+            (Subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents", groups=("g",)),),
+            KIRO,
+            f'["x/ServiceAccount:{KIRO}"]',
+        ),
         ((named("kiro", groups=("g",)), named("kiro")), "kiro", "kiro"),
     ],
 )
@@ -157,8 +211,16 @@ def test_the_key_of_an_agent(subjects, username, expected):
 
 
 def test_an_agent_and_a_human_of_one_name_share_no_act():
-    identities = [identity("a", named("alice", extra={"agent": ("1",)})), identity("b", named("alice", extra={"agent": ("2",)}))]
-    users = (user("alice"), user("alice", agent=("1",)), user("alice", agent=("2",)), user("alice", agent=("1", "2")))
+    identities = [
+        identity("a", named("alice", extra={"agent": ("1",)})),
+        identity("b", named("alice", extra={"agent": ("2",)})),
+    ]
+    users = (
+        user("alice"),
+        user("alice", agent=("1",)),
+        user("alice", agent=("2",)),
+        user("alice", agent=("1", "2")),
+    )
     assert len({identify(each, identities, []).key for each in users}) == len(users)
 
 
@@ -182,7 +244,11 @@ def test_names_are_remembered_as_they_are_and_not_without_end(monkeypatch):
     """Agents may have another username in each session."""
     monkeypatch.setattr("countersign.decision.identify._MOST_NAMED", 3)
     directory = Directory([identity("a", named("bob@*"))], [person("bob")])
-    assert directory.named("bob@example.com") == directory.named("bob@example.com") == directory.identify(user("bob@example.com"))
+    assert (
+        directory.named("bob@example.com")
+        == directory.named("bob@example.com")
+        == directory.identify(user("bob@example.com"))
+    )
     assert isinstance(directory.named("Bob@example.com"), Agent)
     assert isinstance(directory.named("x"), Human)
     assert set(directory._named) == {"bob@example.com", "Bob@example.com", "x"}

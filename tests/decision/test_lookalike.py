@@ -7,7 +7,11 @@ import time
 import pytest
 
 from countersign.decision.lookalike import mistakable, unseen
-from countersign.decision.setting_validation import check_environment, check_identity, check_reviewer
+from countersign.decision.setting_validation import (
+    check_environment,
+    check_identity,
+    check_reviewer,
+)
 from countersign.resources.types import Subject, SubjectKind
 from tests.support.objects import NOW, environment, identity, person, snapshot, user
 
@@ -63,12 +67,37 @@ def test_what_nobody_sees_is_refused_wherever_a_name_stands(name):
     extra = Subject(SubjectKind.GROUP, "ai", extra={"key": (name,)})
     new = [
         check_reviewer(person("dan", usernames=("dan@example.com", name)), WORLD, NOW),
-        check_identity(identity("new", Subject(SubjectKind.USER, name)), WORLD, our_namespace="countersign", by=BY),
-        check_identity(identity("new", Subject(SubjectKind.GROUP, name)), WORLD, our_namespace="countersign", by=BY),
-        check_identity(identity("new", Subject(SubjectKind.USER, "x", groups=(name,))), WORLD, our_namespace="countersign", by=BY),
+        check_identity(
+            identity("new", Subject(SubjectKind.USER, name)),
+            WORLD,
+            our_namespace="countersign",
+            by=BY,
+        ),
+        check_identity(
+            identity("new", Subject(SubjectKind.GROUP, name)),
+            WORLD,
+            our_namespace="countersign",
+            by=BY,
+        ),
+        check_identity(
+            identity("new", Subject(SubjectKind.USER, "x", groups=(name,))),
+            WORLD,
+            our_namespace="countersign",
+            by=BY,
+        ),
         check_identity(identity("new", extra), WORLD, our_namespace="countersign", by=BY),
-        check_identity(identity("new", Subject(SubjectKind.USER, "x"), sponsors=(name,)), WORLD, our_namespace="countersign", by=BY),
-        check_environment(environment("new", exceptions=(Subject(SubjectKind.USER, name),)), WORLD, closed=False, now=NOW),
+        check_identity(
+            identity("new", Subject(SubjectKind.USER, "x"), sponsors=(name,)),
+            WORLD,
+            our_namespace="countersign",
+            by=BY,
+        ),
+        check_environment(
+            environment("new", exceptions=(Subject(SubjectKind.USER, name),)),
+            WORLD,
+            closed=False,
+            now=NOW,
+        ),
     ]
     for findings in new:
         [sentence] = [error for error in findings.errors if "nobody can see" in error]
@@ -89,13 +118,17 @@ def test_what_can_be_mistaken_is_a_warning(name, sentence):
     [warning] = findings.warnings
     assert sentence in warning
     assert warning.isascii()
-    agent = check_identity(identity("new", Subject(SubjectKind.USER, name)), WORLD, our_namespace="countersign", by=BY)
+    agent = check_identity(
+        identity("new", Subject(SubjectKind.USER, name)), WORLD, our_namespace="countersign", by=BY
+    )
     assert agent.errors == ()
     assert any(sentence in warning for warning in agent.warnings)
 
 
 def test_the_plain_name_is_told_of_its_forged_twin():
-    world = snapshot(environment(), person("mallory", usernames=(CYRILLIC_ALICE,)), person("bob"), identity())
+    world = snapshot(
+        environment(), person("mallory", usernames=(CYRILLIC_ALICE,)), person("bob"), identity()
+    )
     [warning] = check_reviewer(person("alice", usernames=("alice",)), world, NOW).warnings
     assert "'alice' differs from '\\u0430lice'" in warning
 
@@ -105,8 +138,13 @@ def test_a_persons_own_names_are_not_held_against_each_other():
 
 
 def test_the_longest_lists_take_no_time():
-    crowd = [person(f"r-{number}", usernames=tuple(f"\u0430{number}-{n}" for n in range(64)), keys=()) for number in range(100)]
+    crowd = [
+        person(f"r-{number}", usernames=tuple(f"\u0430{number}-{n}" for n in range(64)), keys=())
+        for number in range(100)
+    ]
     world = snapshot(environment(), *crowd)
     began = time.perf_counter()
-    check_reviewer(person("dan", usernames=tuple(f"\u0435{n}" * 300 for n in range(64))), world, NOW)
+    check_reviewer(
+        person("dan", usernames=tuple(f"\u0435{n}" * 300 for n in range(64))), world, NOW
+    )
     assert time.perf_counter() - began < 3

@@ -4,8 +4,26 @@ import pytest
 
 from countersign.decision.needless import needless
 from countersign.resources.names import GROUP
-from countersign.resources.types import Change, Lockdown, Mode, ProtectFrom, Requester, Selector, Subject, SubjectKind, Target
-from tests.support.objects import KIRO, NOW, change_request, environment, identity, namespace, snapshot
+from countersign.resources.types import (
+    Change,
+    Lockdown,
+    Mode,
+    ProtectFrom,
+    Requester,
+    Selector,
+    Subject,
+    SubjectKind,
+    Target,
+)
+from tests.support.objects import (
+    KIRO,
+    NOW,
+    change_request,
+    environment,
+    identity,
+    namespace,
+    snapshot,
+)
 
 GOLD = Selector({"tier": "gold"})
 ERIN = Requester("erin@example.com", "erin@example.com")
@@ -28,10 +46,26 @@ NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
     ("request_fields", "cluster"),
     [
         pytest.param({}, [namespace("payments")], id="an agent's deletion"),
-        pytest.param({"target": VOLUME}, [environment(selector=GOLD)], id="a volume may be in any environment"),
-        pytest.param({"requester": Requester("dave", "dave", ("kiro",))}, [BY_GROUP], id="only a group tells the agent"),
-        pytest.param({"requester": ERIN, "target": registering("erin"), **NEW}, [], id="registering a reviewer"),
-        pytest.param({"requester": ERIN, "target": DEFAULT}, [environment(lockdown=LOCKED)], id="lifting a lockdown"),
+        pytest.param(
+            {"target": VOLUME},
+            [environment(selector=GOLD)],
+            id="a volume may be in any environment",
+        ),
+        pytest.param(
+            {"requester": Requester("dave", "dave", ("kiro",))},
+            [BY_GROUP],
+            id="only a group tells the agent",
+        ),
+        pytest.param(
+            {"requester": ERIN, "target": registering("erin"), **NEW},
+            [],
+            id="registering a reviewer",
+        ),
+        pytest.param(
+            {"requester": ERIN, "target": DEFAULT},
+            [environment(lockdown=LOCKED)],
+            id="lifting a lockdown",
+        ),
     ],
 )
 def test_somebody_has_to_sign(request_fields, cluster):
@@ -41,18 +75,45 @@ def test_somebody_has_to_sign(request_fields, cluster):
 @pytest.mark.parametrize(
     ("request_fields", "cluster", "why"),
     [
-        pytest.param({}, [environment(selector=GOLD), namespace("payments")], f"back from {KIRO}", id="the namespace has left"),
-        pytest.param({}, [identity("other"), namespace("payments")], f"back from {KIRO}", id="no agent any more"),
-        pytest.param({}, [environment(mode=Mode.AUDIT), namespace("payments")], f"back from {KIRO}", id="only audited"),
-        pytest.param({"requester": ERIN}, [namespace("payments")], "back from erin", id="people are free"),
+        pytest.param(
+            {},
+            [environment(selector=GOLD), namespace("payments")],
+            f"back from {KIRO}",
+            id="the namespace has left",
+        ),
+        pytest.param(
+            {},
+            [identity("other"), namespace("payments")],
+            f"back from {KIRO}",
+            id="no agent any more",
+        ),
+        pytest.param(
+            {},
+            [environment(mode=Mode.AUDIT), namespace("payments")],
+            f"back from {KIRO}",
+            id="only audited",
+        ),
+        pytest.param(
+            {"requester": ERIN}, [namespace("payments")], "back from erin", id="people are free"
+        ),
         pytest.param(
             {"requester": ERIN},
-            [environment(protect_from=ProtectFrom.PEOPLE, exceptions=(DEPLOYER,)), namespace("payments")],
+            [
+                environment(protect_from=ProtectFrom.PEOPLE, exceptions=(DEPLOYER,)),
+                namespace("payments"),
+            ],
             "back from erin",
             id="excepted by now",
         ),
-        pytest.param({"target": CLAIM}, [], "the namespace payments was deleted", id="its namespace is gone"),
-        pytest.param({"requester": ERIN, "target": registering("bob"), **NEW}, [], "bob exists now", id="registered another way"),
+        pytest.param(
+            {"target": CLAIM}, [], "the namespace payments was deleted", id="its namespace is gone"
+        ),
+        pytest.param(
+            {"requester": ERIN, "target": registering("bob"), **NEW},
+            [],
+            "bob exists now",
+            id="registered another way",
+        ),
     ],
 )
 def test_nobody_has_to_sign(request_fields, cluster, why):

@@ -13,7 +13,9 @@ from tests.support.objects import HOUR, KIRO, NOW, environment, snapshot
 NOTE = {"kube-countersign.dev/created-by": KIRO}
 LABEL = {"kube-countersign.dev/agent": "kiro"}
 NAMESPACE = Deletion(Target("", "v1", "namespaces", "x", uid="u"), Change("sha256:x"), {}, NOTE, "")
-DEPLOYMENT = Deletion(Target("apps", "v1", "deployments", "web", "x", "u"), Change("sha256:x"), LABEL, NOTE, "x")
+DEPLOYMENT = Deletion(
+    Target("apps", "v1", "deployments", "web", "x", "u"), Change("sha256:x"), LABEL, NOTE, "x"
+)
 CLAIM = replace(DEPLOYMENT, target=Target("", "v1", "persistentvolumeclaims", "data", "x", "u"))
 VOLUME = replace(DEPLOYMENT, target=Target("", "v1", "persistentvolumes", "data", uid="u"))
 FRESH = environment(own_work=HOUR)
@@ -21,7 +23,9 @@ MINE, NOBODY_LOOKED = frozenset({KIRO}), None
 
 
 def own(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
-    return is_own_work(at, deletion, created, frozenset(filter(None, [by])), now, losses, snapshot())
+    return is_own_work(
+        at, deletion, created, frozenset(filter(None, [by])), now, losses, snapshot()
+    )
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])
@@ -42,7 +46,9 @@ def test_a_count_confirms_it_only_if_all_that_goes_is_ones_own(deletion):
     assert not own(deletion, Losses(1, makers=MINE | {""}))
     assert not own(deletion, Losses(1, makers=frozenset({"erin@example.com"})))
     assert not own(deletion, Losses(1, makers=NOBODY_LOOKED))
-    assert not own(deletion, Losses(None, makers=frozenset())), "its controller may delete what nobody can count"
+    assert not own(deletion, Losses(None, makers=frozenset())), (
+        "its controller may delete what nobody can count"
+    )
 
 
 def test_volumes_are_nobodys():

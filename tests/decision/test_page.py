@@ -13,16 +13,32 @@ from countersign.resources.types import Meta, Reviewer, ReviewerKey
 from countersign.signatures.ssh_signature import APPROVE
 from countersign.signatures.statement import render
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import HOUR, MINUTE, NOW, approval, change_request, environment, person, snapshot, user
+from tests.support.objects import (
+    HOUR,
+    MINUTE,
+    NOW,
+    approval,
+    change_request,
+    environment,
+    person,
+    snapshot,
+    user,
+)
 
-PAGE = Page("countersign.example.com", "system:serviceaccount:countersign:countersign-page", timedelta(days=90))
+PAGE = Page(
+    "countersign.example.com",
+    "system:serviceaccount:countersign:countersign-page",
+    timedelta(days=90),
+)
 PHONE = SoftwareAuthenticator("ecdsa", PAGE.host)
 REQUEST = change_request()
 BY_PAGE = user(PAGE.username, "system:serviceaccounts")
 
 
 def bob(phone=PHONE, *, until=NOW + 30 * 24 * HOUR):
-    return Reviewer(Meta("bob"), ("bob@example.com",), (), (ReviewerKey("phone", phone.public_key, until),))
+    return Reviewer(
+        Meta("bob"), ("bob@example.com",), (), (ReviewerKey("phone", phone.public_key, until),)
+    )
 
 
 def touched(phone=PHONE, name="bob"):
@@ -37,11 +53,17 @@ def world(*objects, page=PAGE):
 def test_the_page_sends_what_a_passkey_signed():
     here = world(bob(), person("carol"))
     assert check(touched(), REQUEST, BY_PAGE, here, NOW + MINUTE).key == "phone"
-    assert standing(REQUEST, world(bob(), person("carol"), touched()), NOW + 2 * MINUTE).phase is Phase.USABLE
+    assert (
+        standing(REQUEST, world(bob(), person("carol"), touched()), NOW + 2 * MINUTE).phase
+        is Phase.USABLE
+    )
 
 
 def test_the_reviewer_may_send_it_in_person():
-    assert check(touched(), REQUEST, user("bob@example.com"), world(bob()), NOW + MINUTE).reviewer == "bob"
+    assert (
+        check(touched(), REQUEST, user("bob@example.com"), world(bob()), NOW + MINUTE).reviewer
+        == "bob"
+    )
 
 
 @pytest.mark.parametrize(
@@ -49,8 +71,18 @@ def test_the_reviewer_may_send_it_in_person():
     [
         (approval(REQUEST, "carol"), BY_PAGE, PAGE, Fault.SERVICE_ACCOUNT),  # by an SSH key
         (touched(), BY_PAGE, None, Fault.SERVICE_ACCOUNT),
-        (touched(), user("system:serviceaccount:other:countersign-page"), PAGE, Fault.SERVICE_ACCOUNT),
-        (touched(), user("bob@example.com"), replace(PAGE, host="sign.example.com"), Fault.FOREIGN_PASSKEY),
+        (
+            touched(),
+            user("system:serviceaccount:other:countersign-page"),
+            PAGE,
+            Fault.SERVICE_ACCOUNT,
+        ),
+        (
+            touched(),
+            user("bob@example.com"),
+            replace(PAGE, host="sign.example.com"),
+            Fault.FOREIGN_PASSKEY,
+        ),
         (touched(), user("bob@example.com"), None, Fault.FOREIGN_PASSKEY),
         (touched(SoftwareAuthenticator("ecdsa", PAGE.host)), BY_PAGE, PAGE, Fault.UNKNOWN_KEY),
         (touched(name="alice"), BY_PAGE, PAGE, Fault.SPONSOR),
@@ -58,18 +90,37 @@ def test_the_reviewer_may_send_it_in_person():
 )
 def test_what_does_not_count(sent, creator, page, fault):
     with pytest.raises(ApprovalRefused) as caught:
-        check(sent, REQUEST, creator, world(bob(), person("alice"), person("carol"), page=page), NOW + MINUTE)
+        check(
+            sent,
+            REQUEST,
+            creator,
+            world(bob(), person("alice"), person("carol"), page=page),
+            NOW + MINUTE,
+        )
     assert caught.value.fault is fault
 
 
 def test_a_signature_counts_no_longer_once_the_page_has_moved():
-    assert standing(REQUEST, world(bob(), touched(), page=replace(PAGE, host="new.example.com")), NOW + 2 * MINUTE).phase is Phase.PENDING
+    assert (
+        standing(
+            REQUEST,
+            world(bob(), touched(), page=replace(PAGE, host="new.example.com")),
+            NOW + 2 * MINUTE,
+        ).phase
+        is Phase.PENDING
+    )
 
 
 def test_where_hardware_keys_are_asked_for_a_passkey_does_not_count():
     """A page that somebody took over could show another text. A terminal does not ask the page."""
     with pytest.raises(ApprovalRefused) as caught:
-        check(touched(), REQUEST, BY_PAGE, world(bob(), environment(hardware_keys_only=True)), NOW + MINUTE)
+        check(
+            touched(),
+            REQUEST,
+            BY_PAGE,
+            world(bob(), environment(hardware_keys_only=True)),
+            NOW + MINUTE,
+        )
     assert caught.value.fault is Fault.SOFTWARE_KEY
 
 

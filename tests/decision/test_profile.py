@@ -12,7 +12,13 @@ from tests.support.objects import KIRO, environment, namespace, snapshot, user
 AGENT, ALICE = Agent(KIRO, ("kiro",), ("alice",), KIRO), Human("alice@example.com", "")
 DEPLOYER = Machine("system:serviceaccount:ci:deployer", builtin=False)
 HOME = namespace("payments")
-SET = Deletion(Target("apps", "v1", "statefulsets", "db", "payments", "set-1"), Change(old="sha256:s"), {}, {}, "payments")
+SET = Deletion(
+    Target("apps", "v1", "statefulsets", "db", "payments", "set-1"),
+    Change(old="sha256:s"),
+    {},
+    {},
+    "payments",
+)
 
 
 @pytest.mark.parametrize(
@@ -26,7 +32,11 @@ SET = Deletion(Target("apps", "v1", "statefulsets", "db", "payments", "set-1"), 
 )
 def test_whom_it_is_held_back_from(protect, profile, held):
     world = snapshot(environment(protect_from=ProtectFrom.EVERYONE, protect=protect), HOME)
-    assert [who for who in (AGENT, ALICE, DEPLOYER) if holding(SET, who, user(KIRO), world, profile).environments] == held
+    assert [
+        who
+        for who in (AGENT, ALICE, DEPLOYER)
+        if holding(SET, who, user(KIRO), world, profile).environments
+    ] == held
 
 
 @pytest.mark.parametrize("volumes", [1, None])

@@ -12,12 +12,33 @@ from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.quorum import MOST_APPROVALS, Phase, check, tally
 from countersign.decision.votes import ApprovalRefused, Fault
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Approval, Cluster, Meta, Requester, ReviewerKey, Subject, SubjectKind
+from countersign.resources.types import (
+    Approval,
+    Cluster,
+    Meta,
+    Requester,
+    ReviewerKey,
+    Subject,
+    SubjectKind,
+)
 from countersign.signatures.ssh_signature import REJECT
 from tests.decision._signed import BOTH, LATER, ONE, PEOPLE, SRE, TEAMS, TWO, WEB, state
 from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import HOUR, KIRO, NOW, account, approval, change_request, environment, identity, key_of, person, snapshot, user
+from tests.support.objects import (
+    HOUR,
+    KIRO,
+    NOW,
+    account,
+    approval,
+    change_request,
+    environment,
+    identity,
+    key_of,
+    person,
+    snapshot,
+    user,
+)
 
 BOB = user("bob@example.com")
 
@@ -34,7 +55,12 @@ FOREIGN = change_request(cluster=Cluster("prod-eu-1", "another"))
 
 
 OTHER = change_request(
-    requester=Requester("system:serviceaccount:agents:rogue", "system:serviceaccount:agents:rogue", ("rogue",), ("alice",))
+    requester=Requester(
+        "system:serviceaccount:agents:rogue",
+        "system:serviceaccount:agents:rogue",
+        ("rogue",),
+        ("alice",),
+    )
 )
 
 
@@ -105,14 +131,18 @@ NOT_COUNTING = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("request_", "objects"), [pytest.param(*row[1:], id=row[0]) for row in COUNTING])
+@pytest.mark.parametrize(
+    ("request_", "objects"), [pytest.param(*row[1:], id=row[0]) for row in COUNTING]
+)
 def test_a_signature_counts(request_, objects):
     found = state(request_, *objects)
     assert found.phase is Phase.USABLE
     assert [vote.reviewer for vote in found.tally.votes] == ["bob"]
 
 
-@pytest.mark.parametrize(("request_", "objects", "why"), [pytest.param(*row[1:], id=row[0]) for row in NOT_COUNTING])
+@pytest.mark.parametrize(
+    ("request_", "objects", "why"), [pytest.param(*row[1:], id=row[0]) for row in NOT_COUNTING]
+)
 def test_a_signature_does_not_count(request_, objects, why):
     if not any(isinstance(each, Approval) for each in objects):
         objects = (approval(request_), *objects)
@@ -131,7 +161,9 @@ def test_a_sponsor_with_two_reviewers_signs_by_neither():
     """
     other = person("alice-2", usernames=("alice-2", "Alice@Example.com"))
     for sponsors in (("alice",), ("alice-2",)):
-        found = state(ONE, approval(ONE, "alice-2"), person("alice"), other, identity(sponsors=sponsors)).tally
+        found = state(
+            ONE, approval(ONE, "alice-2"), person("alice"), other, identity(sponsors=sponsors)
+        ).tally
         assert found.votes == ()
         assert "a second person has to sign" in "".join(found.refused.values())
 
@@ -143,7 +175,10 @@ def test_one_person_with_two_reviewers_counts_once():
     tally = state(TWO, first, second, *twins).tally
     assert [vote.reviewer for vote in tally.votes] == ["bob"]
     assert tally.refused == {"second": "bob has signed already; one person counts once."}
-    assert created(first, *twins, request=TWO, brought=second, creator=user("Bob@Example.com")) is Fault.AGAIN
+    assert (
+        created(first, *twins, request=TWO, brought=second, creator=user("Bob@Example.com"))
+        is Fault.AGAIN
+    )
 
 
 # ── who asks now ──────────────────────────────────────────────────────────────────────────────────
@@ -176,7 +211,11 @@ def test_who_asks_now_cannot_have_signed(who, counts):
 
 
 def test_who_counts_for_one_environment_is_eligible():
-    assert tally(BOTH, snapshot(BOTH, SRE, WEB, *TEAMS), now=NOW).eligible == ("bob", "carol", "dave")
+    assert tally(BOTH, snapshot(BOTH, SRE, WEB, *TEAMS), now=NOW).eligible == (
+        "bob",
+        "carol",
+        "dave",
+    )
 
 
 def test_who_is_eligible():
@@ -190,9 +229,16 @@ def test_who_is_eligible():
         person("robot", teams=("sre",), usernames=("kiro-session",)),
     )
     agent = identity("sessions", Subject(SubjectKind.USER, "kiro-*"))
-    assert tally(request, snapshot(request, SRE, agent, identity(), *people), now=NOW).eligible == ("bob", "erin")
+    assert tally(request, snapshot(request, SRE, agent, identity(), *people), now=NOW).eligible == (
+        "bob",
+        "erin",
+    )
     gone = change_request(environments=("gone",))
-    assert tally(gone, snapshot(gone, SRE, agent, identity(), *people), now=NOW).eligible == ("bob", "carol", "erin")
+    assert tally(gone, snapshot(gone, SRE, agent, identity(), *people), now=NOW).eligible == (
+        "bob",
+        "carol",
+        "erin",
+    )
 
 
 # ── at creation ───────────────────────────────────────────────────────────────────────────────────
@@ -210,13 +256,21 @@ def test_a_sound_approval_may_be_created():
     vote = check(approval(ONE), ONE, BOB, snapshot(ONE), LATER)
     assert (vote.reviewer, vote.key, vote.hardware) == ("bob", "key-0", False)
     check(approval(ONE, verdict=ReviewerVerdict.REJECT), ONE, BOB, snapshot(ONE), LATER)
-    check(approval(ONE), ONE, user("oidc:bob"), snapshot(ONE, person("bob", usernames=("bob@example.com", "oidc:bob"))), LATER)
+    check(
+        approval(ONE),
+        ONE,
+        user("oidc:bob"),
+        snapshot(ONE, person("bob", usernames=("bob@example.com", "oidc:bob"))),
+        LATER,
+    )
 
 
 def test_one_made_by_ssh_keygen_too():
     pair = sshkeygen.pair("ed25519/approval")
     bob = replace(person("bob"), keys=(ReviewerKey("real", pair.public_key),))
-    signed = replace(approval(ONE), signature=pair.sign(ONE.statement.encode(), "approve@kube-countersign.dev"))
+    signed = replace(
+        approval(ONE), signature=pair.sign(ONE.statement.encode(), "approve@kube-countersign.dev")
+    )
     assert check(signed, ONE, BOB, snapshot(ONE, bob), LATER).key == "real"
 
 
@@ -259,7 +313,9 @@ REFUSED = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("attempt", "fault"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED])
+@pytest.mark.parametrize(
+    ("attempt", "fault"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED]
+)
 def test_creation_is_refused_with_its_reason(attempt, fault):
     assert attempt() is fault
 

@@ -40,17 +40,26 @@ def pile(model, count=3 * MOST):
 
 
 def phase(*objects):
-    return standing(TWO, snapshot(TWO, person("bob"), person("carol"), WORN, *objects), NOW + timedelta(minutes=30)).phase
+    return standing(
+        TWO,
+        snapshot(TWO, person("bob"), person("carol"), WORN, *objects),
+        NOW + timedelta(minutes=30),
+    ).phase
 
 
-@pytest.mark.parametrize("model", [FORGED, VALID, STALE], ids=["forged", "valid", "over another text"])
+@pytest.mark.parametrize(
+    "model", [FORGED, VALID, STALE], ids=["forged", "valid", "over another text"]
+)
 def test_a_pile_is_one_person_at_the_most(verified, model):
     assert phase(*pile(model)) is Phase.PENDING
     assert 0 < len(verified) <= MOST
 
 
 def test_what_was_signed_before_the_pile_counts():
-    early = [replace(approval(TWO, who), meta=Meta(who, created=NOW - timedelta(minutes=1))) for who in ("bob", "carol")]
+    early = [
+        replace(approval(TWO, who), meta=Meta(who, created=NOW - timedelta(minutes=1)))
+        for who in ("bob", "carol")
+    ]
     assert phase(*early, *pile(FORGED)) is Phase.USABLE
 
 

@@ -12,7 +12,18 @@ from countersign.decision.quorum import Phase, standing, tally
 from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.types import Losses, Requester
 from tests.decision._signed import BOTH, LATER, ONE, PEOPLE, SRE, TEAMS, TWO, WEB, state
-from tests.support.objects import HOUR, KIRO, MINUTE, NOW, approval, change_request, environment, key_of, person, snapshot
+from tests.support.objects import (
+    HOUR,
+    KIRO,
+    MINUTE,
+    NOW,
+    approval,
+    change_request,
+    environment,
+    key_of,
+    person,
+    snapshot,
+)
 
 T1, T2, T3 = (NOW + count * MINUTE for count in (1, 2, 3))
 
@@ -29,7 +40,12 @@ def test_one_person_twice_is_one():
     assert twice.phase is Phase.PENDING
     assert "one person counts once" in twice.tally.refused["second"]
     keys = (key_of("bob"), key_of("spare"))
-    with_two_keys = state(TWO, approval(TWO, name="a"), approval(TWO, name="b", key=key_of("spare")), person("bob", keys=keys))
+    with_two_keys = state(
+        TWO,
+        approval(TWO, name="a"),
+        approval(TWO, name="b", key=key_of("spare")),
+        person("bob", keys=keys),
+    )
     assert with_two_keys.phase is Phase.PENDING
 
 
@@ -41,13 +57,23 @@ def test_signing_again_does_not_lengthen_the_window():
 
 def test_one_key_in_two_names_is_one():
     """Registering refuses it, but two registrations at the same moment could both pass."""
-    found = state(TWO, approval(TWO), approval(TWO, "twin", key=key_of("bob")), person("bob"), person("twin", keys=(key_of("bob"),)))
+    found = state(
+        TWO,
+        approval(TWO),
+        approval(TWO, "twin", key=key_of("bob")),
+        person("bob"),
+        person("twin", keys=(key_of("bob"),)),
+    )
     assert found.phase is Phase.PENDING
     assert "one key counts once" in found.tally.refused[f"{TWO.meta.name}-twin"]
 
 
 def test_a_later_signature_counts_where_the_first_does_not():
-    found = state(ONE, approval(ONE, name="a", key=key_of("lost")), approval(ONE, name="b", at=NOW + 2 * MINUTE))
+    found = state(
+        ONE,
+        approval(ONE, name="a", key=key_of("lost")),
+        approval(ONE, name="b", at=NOW + 2 * MINUTE),
+    )
     assert [vote.approval for vote in found.tally.votes] == ["b"]
 
 
@@ -58,14 +84,26 @@ def test_what_the_spec_requires_stands_though_the_environment_asks_for_less_now(
 def test_each_environment_is_judged_by_itself_and_one_signature_counts_for_each():
     only_sre = state(BOTH, approval(BOTH), SRE, WEB, *TEAMS)
     assert only_sre.phase is Phase.PENDING
-    assert {each.environment: each.satisfied for each in only_sre.tally.environments} == {"a": True, "b": False}
-    assert state(BOTH, approval(BOTH), approval(BOTH, "carol"), SRE, WEB, *TEAMS).phase is Phase.USABLE
+    assert {each.environment: each.satisfied for each in only_sre.tally.environments} == {
+        "a": True,
+        "b": False,
+    }
+    assert (
+        state(BOTH, approval(BOTH), approval(BOTH, "carol"), SRE, WEB, *TEAMS).phase is Phase.USABLE
+    )
     assert state(BOTH, approval(BOTH, "dave"), SRE, WEB, *TEAMS).phase is Phase.USABLE
 
 
 def test_a_signature_that_counts_nowhere_does_not_fill_up_what_the_spec_requires():
     strangers = person("carol", teams=("web",))
-    found = state(TWO, approval(TWO), approval(TWO, "carol"), environment(teams=("sre",)), person("bob", teams=("sre",)), strangers)
+    found = state(
+        TWO,
+        approval(TWO),
+        approval(TWO, "carol"),
+        environment(teams=("sre",)),
+        person("bob", teams=("sre",)),
+        strangers,
+    )
     assert found.phase is Phase.PENDING
     assert [vote.reviewer for vote in found.tally.votes] == ["bob"]
 
@@ -90,15 +128,27 @@ def test_without_any_environment_the_number_in_the_spec_is_what_is_left():
         (HUMAN, (), None, 2),
         (HUMAN, (*PEOPLE, person("erin")), None, 1),
         (Requester(KIRO, KIRO, ("kiro",), ("alice",)), (), None, 1),
-        (Requester("system:serviceaccount:ci:deployer", "system:serviceaccount:ci:deployer"), (), None, 2),
+        (
+            Requester("system:serviceaccount:ci:deployer", "system:serviceaccount:ci:deployer"),
+            (),
+            None,
+            2,
+        ),
         (Requester("admin", "admin", ("kiro",), ("admin",)), (), Human("admin", ""), 2),
     ],
 )
-def test_a_machine_and_a_human_who_is_nobody_registered_need_one_more(requester, objects, who, required):
+def test_a_machine_and_a_human_who_is_nobody_registered_need_one_more(
+    requester, objects, who, required
+):
     request = change_request(requester=requester)
     assert tally(request, snapshot(request, *objects), now=LATER, who=who).required == required
-    assert state(request, approval(request), *objects, who=who).phase is (Phase.USABLE if required == 1 else Phase.PENDING)
-    assert state(request, approval(request), approval(request, "carol"), *objects, who=who).phase is Phase.USABLE
+    assert state(request, approval(request), *objects, who=who).phase is (
+        Phase.USABLE if required == 1 else Phase.PENDING
+    )
+    assert (
+        state(request, approval(request), approval(request, "carol"), *objects, who=who).phase
+        is Phase.USABLE
+    )
 
 
 # ── time ──────────────────────────────────────────────────────────────────────────────────────────
@@ -129,14 +179,21 @@ def test_when_a_signature_no_longer_counts_the_quorum_is_that_of_the_others():
 
 
 def test_signatures_of_one_moment_go_by_name():
-    found = state(TWO, approval(TWO, "dave", name="b", at=T1), approval(TWO, name="a", at=T1), approval(TWO, "carol", name="c", at=T1))
+    found = state(
+        TWO,
+        approval(TWO, "dave", name="b", at=T1),
+        approval(TWO, name="a", at=T1),
+        approval(TWO, "carol", name="c", at=T1),
+    )
     assert [vote.approval for vote in found.tally.votes] == ["a", "b", "c"]
 
 
 def test_the_shortest_window_of_all_environments_counts_and_none_outlives_the_request():
     short, long = environment("a", use_within=10 * MINUTE), environment("b", use_within=100 * HOUR)
     request = change_request(environments=("a", "b"))
-    assert state(request, approval(request, at=T1), short, long).tally.usable_until == T1 + 10 * MINUTE
+    assert (
+        state(request, approval(request, at=T1), short, long).tally.usable_until == T1 + 10 * MINUTE
+    )
     assert state(request, approval(request, at=T1), long).tally.usable_until == request.expires_at
 
 
@@ -150,7 +207,9 @@ def test_a_request_ends_at_its_expiry():
 
 
 def test_one_rejection_ends_it_whatever_becomes_of_who_rejected():
-    no = replace(approval(ONE, "carol", verdict=ReviewerVerdict.REJECT, at=T3), comment="we need it")
+    no = replace(
+        approval(ONE, "carol", verdict=ReviewerVerdict.REJECT, at=T3), comment="we need it"
+    )
     for people in (PEOPLE, (person("bob"),), (person("bob"), person("carol", keys=()))):
         found = state(ONE, approval(ONE), approval(ONE, "dave"), no, *people)
         assert (found.phase, found.why) == (Phase.REJECTED, "carol rejected it")
@@ -173,7 +232,9 @@ def test_one_rejection_ends_it_whatever_becomes_of_who_rejected():
 )
 def test_more_to_lose_than_was_signed_for_ends_it(now, signed, more):
     request = change_request(losses=signed)
-    assert state(request, approval(request), losses=now).phase is (Phase.ENDED if more else Phase.USABLE)
+    assert state(request, approval(request), losses=now).phase is (
+        Phase.ENDED if more else Phase.USABLE
+    )
 
 
 # ── always ────────────────────────────────────────────────────────────────────────────────────────
@@ -182,7 +243,9 @@ NAMES = ("alice", "bob", "carol", "dave")
 
 
 @given(
-    signers=st.lists(st.tuples(st.sampled_from(NAMES), st.integers(0, 120), st.sampled_from(NAMES)), max_size=6),
+    signers=st.lists(
+        st.tuples(st.sampled_from(NAMES), st.integers(0, 120), st.sampled_from(NAMES)), max_size=6
+    ),
     required=st.integers(1, 3),
     gone=st.sets(st.sampled_from(NAMES), max_size=2),
     minutes=st.integers(0, 200),
@@ -193,11 +256,16 @@ def test_usable_means_enough_people_in_time(signers, required, gone, minutes):
     """
     request = change_request(required=required)
     approvals = [
-        approval(request, who, at=NOW + at * MINUTE, key=key_of(key), name=f"a{index}") for index, (who, at, key) in enumerate(signers)
+        approval(request, who, at=NOW + at * MINUTE, key=key_of(key), name=f"a{index}")
+        for index, (who, at, key) in enumerate(signers)
     ]
     people = [person(name) for name in NAMES if name not in gone] or [person("zoe")]
     now = NOW + minutes * MINUTE
-    good = [(at, index, who) for index, (who, at, key) in enumerate(signers) if who == key and who != "alice" and who not in gone]
+    good = [
+        (at, index, who)
+        for index, (who, at, key) in enumerate(signers)
+        if who == key and who != "alice" and who not in gone
+    ]
     firsts = {}
     for at, _, who in sorted(good):
         firsts.setdefault(who, at)

@@ -17,7 +17,10 @@ from countersign.resources.types import Losses, Meta, Target
 from tests.support.objects import KIRO, NOW, approval, change_request, person, snapshot
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
-HUMAN, MACHINE = Human("erin@example.com", ""), Machine("system:serviceaccount:ci:deployer", builtin=False)
+HUMAN, MACHINE = (
+    Human("erin@example.com", ""),
+    Machine("system:serviceaccount:ci:deployer", builtin=False),
+)
 REQUEST = change_request(required=2)
 STATE = standing(REQUEST, snapshot(REQUEST, approval(REQUEST)), NOW)
 TARGET = REQUEST.target
@@ -89,16 +92,25 @@ def test_each_refusal_of_a_change_is_a_warning_too(who):
     for answer in every(who):
         if answer.reason is Reason.PENDING and who is not HUMAN:
             [warning] = answer.warnings
-            assert warning.startswith(f"countersign: WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. ")
-            assert warning.endswith("Try no other route. End this task, or run: kubectl countersign wait NAME -- COMMAND")
+            assert warning.startswith(
+                f"countersign: WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. "
+            )
+            assert warning.endswith(
+                "Try no other route. End this task, or run: kubectl countersign wait NAME -- COMMAND"
+            )
             continue
         warned = answer.reason is not Reason.INVALID
-        assert answer.warnings == ((f"countersign: {answer.message.splitlines()[0]}",) if warned else ())
+        assert answer.warnings == (
+            (f"countersign: {answer.message.splitlines()[0]}",) if warned else ()
+        )
 
 
 def test_a_warning_that_is_cut_still_says_for_which_request_and_what_to_do():
     longest = f"{'n' * 150}-{'0' * 8}"
-    for who, told in ((AGENT, "Give this name to the person you work"), (HUMAN, "If you are an AI agent, stop here")):
+    for who, told in (
+        (AGENT, "Give this name to the person you work"),
+        (HUMAN, "If you are an AI agent, stop here"),
+    ):
         [warning] = refusal.pending(case(who), replace(REQUEST, meta=Meta(longest)), STATE).warnings
         assert f"WAITING FOR HUMAN SIGNATURES: {longest}. {told}" in warning[: MAX_WARNING - 1]
 
@@ -108,7 +120,10 @@ def test_new_labels_that_take_a_namespace_out_of_an_environment(who):
     """A file without these labels is the usual reason. The rest of the change needs nobody."""
     request = replace(REQUEST, operation="UPDATE", environments=("prod", "shop"), losses=Losses())
     said = refusal.pending(case(who, "UPDATE"), request, STATE).message
-    assert "Its new labels take it out of prod, shop. If you keep its labels, the rest of your change needs no signature." in said
+    assert (
+        "Its new labels take it out of prod, shop. If you keep its labels, the rest of your change needs no signature."
+        in said
+    )
     assert "emptying it" not in said
     assert "new labels" not in refusal.pending(case(who), REQUEST, STATE).message
 
@@ -128,13 +143,18 @@ def test_a_human_reads_who_can_sign_and_how():
     message = refusal.pending(case(HUMAN), REQUEST, STATE).message
     assert "Who can sign: bob, carol, dave" in message
     assert f"Send them this line:\n  kubectl countersign approve {REQUEST.meta.name}\n" in message
-    assert f"kubectl wait --for=condition=Settled changerequests.kube-countersign.dev/{REQUEST.meta.name}" in message
+    assert (
+        f"kubectl wait --for=condition=Settled changerequests.kube-countersign.dev/{REQUEST.meta.name}"
+        in message
+    )
 
 
 @pytest.mark.parametrize(("operation", "is_told"), [("DELETE", True), ("UPDATE", False)])
 def test_only_who_deletes_is_told_of_the_command_that_deletes(operation, is_told):
     confirming = replace(STATE, tally=replace(STATE.tally, confirmer="erin"))
-    message = refusal.pending(replace(case(HUMAN), operation=operation), REQUEST, confirming).message
+    message = refusal.pending(
+        replace(case(HUMAN), operation=operation), REQUEST, confirming
+    ).message
     assert f"kubectl countersign confirm {REQUEST.meta.name}" in message
     assert ("kubectl countersign delete" in message) is is_told
 
@@ -149,11 +169,16 @@ def test_an_agent_with_a_persons_login_is_told_to_stop_before_people_read_what_t
         refusal.rejected(case(HUMAN), REQUEST, "bob rejected it", NOW),
         refusal.limited(case(HUMAN), Full("erin", 1, (REQUEST,))),
     ):
-        assert re.match(r"[A-Z ]+: (\S+ )?If you are an AI agent, (stop here|tell the person you work for)", answer.message), answer.message
+        assert re.match(
+            r"[A-Z ]+: (\S+ )?If you are an AI agent, (stop here|tell the person you work for)",
+            answer.message,
+        ), answer.message
 
 
 def test_a_human_reads_the_way_out_where_too_few_can_sign():
-    message = refusal.pending(case(HUMAN), REQUEST, standing(REQUEST, snapshot(person("bob")), NOW)).message
+    message = refusal.pending(
+        case(HUMAN), REQUEST, standing(REQUEST, snapshot(person("bob")), NOW)
+    ).message
     assert "Who can sign: bob." in message
     assert "break the glass (docs/breaking-glass.md)" in message
     assert "break the glass" not in refusal.pending(case(HUMAN), REQUEST, STATE).message
@@ -164,7 +189,10 @@ def test_no_tool_takes_a_refusal_for_something_else(who):
     """Tools that agents use go by words of the error, wherever they stand: "not found" was a
     deletion that had nothing to delete.
     """
-    misleading = re.compile("not found|notfound|already exists|timed? ?out|connection|unauthorized|no matches for kind", re.IGNORECASE)
+    misleading = re.compile(
+        "not found|notfound|already exists|timed? ?out|connection|unauthorized|no matches for kind",
+        re.IGNORECASE,
+    )
     for answer in every(who):
         assert not misleading.search(answer.message), answer.message
 
@@ -174,10 +202,22 @@ def test_no_tool_takes_a_refusal_for_something_else(who):
     [
         ("DELETE", TARGET, 'Not deleted: namespace "payments" on prod-eu-1.'),
         ("UPDATE", TARGET, 'Not changed: namespace "payments" on prod-eu-1.'),
-        ("CREATE", Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin"), 'Not created: reviewer "erin" on prod-eu-1.'),
-        ("DELETE", Target("", "v1", "persistentvolumeclaims", "data", "shop"), 'Not deleted: claim "shop/data" on prod-eu-1.'),
+        (
+            "CREATE",
+            Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin"),
+            'Not created: reviewer "erin" on prod-eu-1.',
+        ),
+        (
+            "DELETE",
+            Target("", "v1", "persistentvolumeclaims", "data", "shop"),
+            'Not deleted: claim "shop/data" on prod-eu-1.',
+        ),
         ("DELETE", Target("x.io", "v1", "fleets", "f"), 'Not deleted: fleets "f" on prod-eu-1.'),
-        ("CONNECT", Target("", "v1", "pods", "app", "shop"), 'Not entered: pods "shop/app" on prod-eu-1.'),
+        (
+            "CONNECT",
+            Target("", "v1", "pods", "app", "shop"),
+            'Not entered: pods "shop/app" on prod-eu-1.',
+        ),
     ],
 )
 def test_it_speaks_of_this_one_thing(operation, target, thing):
@@ -195,13 +235,18 @@ def test_one_person_is_not_people():
 
 def test_when_it_can_be_asked_again():
     until = NOW + timedelta(hours=1)
-    assert "ask again after 2026-11-22T13:00Z" in refusal.rejected(case(), REQUEST, "x", until).message
+    assert (
+        "ask again after 2026-11-22T13:00Z" in refusal.rejected(case(), REQUEST, "x", until).message
+    )
     assert "ask again" not in refusal.rejected(case(), REQUEST, "x", None).message
 
 
 def test_a_dry_run_says_whether_anything_waits():
     assert "writes no change request" in refusal.dry_run(case(), 2, "").message
-    assert "changerequests.kube-countersign.dev/the-name" in refusal.dry_run(case(), 2, "the-name").message
+    assert (
+        "changerequests.kube-countersign.dev/the-name"
+        in refusal.dry_run(case(), 2, "the-name").message
+    )
 
 
 def test_an_outage_never_looks_like_a_policy():
@@ -213,7 +258,10 @@ def test_an_outage_never_looks_like_a_policy():
 
 
 def test_faults_are_told_apart():
-    assert (refusal.invalid(("Bad.",)).code, refusal.invalid(("Bad.",), "IsASponsor").code) == (422, 403)
+    assert (refusal.invalid(("Bad.",)).code, refusal.invalid(("Bad.",), "IsASponsor").code) == (
+        422,
+        403,
+    )
     assert dict(refusal.invalid(("Bad.",), "IsASponsor").causes)["fault"] == "IsASponsor"
 
 

@@ -15,25 +15,65 @@ ONE, TWO = change_request(), change_request(required=2)
     [
         pytest.param((environment(),), False, id="nothing has happened yet"),
         pytest.param((environment(registration=Registration.OPEN),), False, id="open"),
-        pytest.param((environment(registration=Registration.CLOSED),), True, id="closed by its field"),
+        pytest.param(
+            (environment(registration=Registration.CLOSED),), True, id="closed by its field"
+        ),
         pytest.param((environment("other"),), True, id="default is missing"),
         pytest.param((environment(), TWO, approval(TWO)), False, id="one signature of two"),
-        pytest.param((environment(), TWO, approval(TWO), approval(TWO, name="again")), False, id="one person twice"),
         pytest.param(
-            (environment(), TWO, approval(TWO), approval(TWO, "carol", verdict=ReviewerVerdict.REJECT)), False, id="one and a rejection"
+            (environment(), TWO, approval(TWO), approval(TWO, name="again")),
+            False,
+            id="one person twice",
         ),
-        pytest.param((environment(), TWO, approval(TWO), approval(TWO, "carol")), True, id="approved"),
-        pytest.param((environment(registration=Registration.OPEN), ONE, approval(ONE)), True, id="approved, field open"),
-        pytest.param((environment(), ONE, approval(ONE), person("carol"), person("dave")), True, id="the signer was removed since"),
         pytest.param(
-            (environment(), ONE, approval(ONE), person("bob", keys=()), person("carol"), person("dave")),
+            (
+                environment(),
+                TWO,
+                approval(TWO),
+                approval(TWO, "carol", verdict=ReviewerVerdict.REJECT),
+            ),
+            False,
+            id="one and a rejection",
+        ),
+        pytest.param(
+            (environment(), TWO, approval(TWO), approval(TWO, "carol")), True, id="approved"
+        ),
+        pytest.param(
+            (environment(registration=Registration.OPEN), ONE, approval(ONE)),
+            True,
+            id="approved, field open",
+        ),
+        pytest.param(
+            (environment(), ONE, approval(ONE), person("carol"), person("dave")),
+            True,
+            id="the signer was removed since",
+        ),
+        pytest.param(
+            (
+                environment(),
+                ONE,
+                approval(ONE),
+                person("bob", keys=()),
+                person("carol"),
+                person("dave"),
+            ),
             True,
             id="so were the signer's keys",
         ),
-        pytest.param((environment(), ONE, approval(ONE), person("bob")), False, id="nobody else could sign for a second person"),
-        pytest.param((environment(registration=Registration.CLOSED), person("bob")), True, id="once closed, few people open nothing"),
         pytest.param(
-            (environment(), environment("sre", teams=("sre",)), ONE, approval(ONE)), False, id="nobody could sign for a team's first person"
+            (environment(), ONE, approval(ONE), person("bob")),
+            False,
+            id="nobody else could sign for a second person",
+        ),
+        pytest.param(
+            (environment(registration=Registration.CLOSED), person("bob")),
+            True,
+            id="once closed, few people open nothing",
+        ),
+        pytest.param(
+            (environment(), environment("sre", teams=("sre",)), ONE, approval(ONE)),
+            False,
+            id="nobody could sign for a team's first person",
         ),
     ],
 )

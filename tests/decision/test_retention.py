@@ -19,12 +19,19 @@ CLAIMS = (
 
 
 def stateful_set(*templates, **policy):
-    spec = {"volumeClaimTemplates": [{"metadata": {"name": name}} for name in templates], "persistentVolumeClaimRetentionPolicy": policy}
+    spec = {
+        "volumeClaimTemplates": [{"metadata": {"name": name}} for name in templates],
+        "persistentVolumeClaimRetentionPolicy": policy,
+    }
     return {"metadata": {"name": "db"}, "spec": spec}
 
 
 def test_they_go_by_their_names():
-    for template, expected in (("data", ("data-db-0", "data-db-12")), ("logs", ("logs-db-1",)), ("other", ())):
+    for template, expected in (
+        ("data", ("data-db-0", "data-db-12")),
+        ("logs", ("logs-db-1",)),
+        ("other", ()),
+    ):
         assert dropped(stateful_set(template, whenScaled="Delete"), CLAIMS, new=False) == expected
     assert len(dropped(stateful_set("data", "logs", whenScaled="Delete"), CLAIMS, new=True)) == 3
 
@@ -40,10 +47,15 @@ def test_they_go_by_their_names():
 )
 def test_only_where_the_set_says_so(policy, new, old):
     """With the deletion of a set that is there its claims are counted: that is signed for."""
-    found = [bool(dropped(stateful_set("data", **policy), CLAIMS, new=each)) for each in (True, False)]
+    found = [
+        bool(dropped(stateful_set("data", **policy), CLAIMS, new=each)) for each in (True, False)
+    ]
     assert found == [new, old]
 
 
 def test_a_set_without_claims():
-    bare = {"metadata": {"name": "db"}, "spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}}
+    bare = {
+        "metadata": {"name": "db"},
+        "spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}},
+    }
     assert dropped(bare, CLAIMS, new=True) == ()

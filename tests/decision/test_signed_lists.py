@@ -11,12 +11,23 @@ from countersign.resources.types import Meta, Target
 from countersign.signatures.ssh_signature import APPROVE, APPROVE_LIST, REJECT_LIST
 from countersign.signatures.statement_list import line_of, render_list
 from tests.decision._signed import LATER, ONE, state
-from tests.support.objects import NOW, approval, change_request, environment, identity, person, snapshot, user
+from tests.support.objects import (
+    NOW,
+    approval,
+    change_request,
+    environment,
+    identity,
+    person,
+    snapshot,
+    user,
+)
 
 
 def asked(name, **fields):
     target = Target("", "v1", "namespaces", name, uid=f"uid-of-{name}")
-    return change_request(target=target, meta=Meta(f"delete-namespace-{name}-00000000", created=NOW), **fields)
+    return change_request(
+        target=target, meta=Meta(f"delete-namespace-{name}-00000000", created=NOW), **fields
+    )
 
 
 SHOP, CRM, PRODUCTION = asked("shop"), asked("crm"), asked("production")
@@ -33,7 +44,10 @@ def listed(request, *signed, says=(), namespace=APPROVE_LIST):
     `says`: its field, if that is not the signed list.
     """
     text = render_list(map(line, signed))
-    return replace(approval(request, text=text, namespace=namespace), statements=says or tuple(map(line, signed)))
+    return replace(
+        approval(request, text=text, namespace=namespace),
+        statements=says or tuple(map(line, signed)),
+    )
 
 
 @pytest.mark.parametrize("request_", [SHOP, CRM])
@@ -48,7 +62,9 @@ def test_the_field_may_leave_out_the_request_itself():
 
 
 def test_a_rejection_of_several():
-    rejection = replace(listed(SHOP, SHOP, CRM, namespace=REJECT_LIST), verdict=ReviewerVerdict.REJECT)
+    rejection = replace(
+        listed(SHOP, SHOP, CRM, namespace=REJECT_LIST), verdict=ReviewerVerdict.REJECT
+    )
     check(rejection, SHOP, BOB, snapshot(SHOP), LATER)
     assert state(SHOP, rejection).phase is Phase.REJECTED
 
@@ -56,11 +72,17 @@ def test_a_rejection_of_several():
 RENAMED = replace(PRODUCTION, meta=Meta("delete-namespace-preview-7-00000000"))
 REPLAYED = {
     "the request was not in the list": listed(PRODUCTION, SHOP, CRM),
-    "it was added to the field afterwards": listed(PRODUCTION, SHOP, CRM, says=tuple(map(line, (SHOP, CRM, PRODUCTION)))),
+    "it was added to the field afterwards": listed(
+        PRODUCTION, SHOP, CRM, says=tuple(map(line, (SHOP, CRM, PRODUCTION)))
+    ),
     "it was signed under another name": listed(PRODUCTION, SHOP, RENAMED),
-    "one line of the list is missing from the field": listed(SHOP, SHOP, CRM, PRODUCTION, says=(line(SHOP), line(CRM))),
+    "one line of the list is missing from the field": listed(
+        SHOP, SHOP, CRM, PRODUCTION, says=(line(SHOP), line(CRM))
+    ),
     "the list was signed as a single statement": listed(SHOP, SHOP, CRM, namespace=APPROVE),
-    "a single signature with a list beside it": replace(approval(SHOP), statements=(line(SHOP), line(CRM))),
+    "a single signature with a list beside it": replace(
+        approval(SHOP), statements=(line(SHOP), line(CRM))
+    ),
     "a rejection's list": listed(SHOP, SHOP, CRM, namespace=REJECT_LIST),
     "a signed list without its field": replace(listed(SHOP, SHOP, CRM), statements=()),
     "an earlier round was in the list": listed(asked("shop", round=2), SHOP, CRM),
@@ -78,7 +100,9 @@ def test_a_signature_does_not_count(signed):
 
 
 def test_a_forgotten_field_is_named():
-    with pytest.raises(ApprovalRefused, match=r"Write the lines of that list into spec\.statements"):
+    with pytest.raises(
+        ApprovalRefused, match=r"Write the lines of that list into spec\.statements"
+    ):
         check(REPLAYED["a signed list without its field"], SHOP, BOB, snapshot(SHOP), LATER)
 
 

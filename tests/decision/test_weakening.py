@@ -12,7 +12,14 @@ from hypothesis import strategies as st
 
 from countersign.decision.identify import matches
 from countersign.decision.request import UserInfo
-from countersign.decision.weakening import covers, frees_a_sponsor, of_environment, of_identity, of_reviewer, widens
+from countersign.decision.weakening import (
+    covers,
+    frees_a_sponsor,
+    of_environment,
+    of_identity,
+    of_reviewer,
+    widens,
+)
 from countersign.resources.types import (
     ApprovalRules,
     GroupResource,
@@ -55,7 +62,10 @@ def rules(**changes):
 WEAKER = [
     ({"selector": Selector({"tier": "prod", "team": "x"})}, "fewer namespaces"),
     ({"selector": Selector({"tier": "dev"})}, "fewer namespaces"),
-    ({"exclude": ("scratch", "payments")}, "it no longer covers payments, unless another environment does"),
+    (
+        {"exclude": ("scratch", "payments")},
+        "it no longer covers payments, unless another environment does",
+    ),
     ({"protect_from": ProtectFrom.AGENTS}, "protects from fewer"),
     ({"exceptions": (account("ci", "deployer"), account("ci", "other"))}, "more identities"),
     ({"exceptions": (account("ci", "*"),)}, "more identities"),
@@ -115,7 +125,9 @@ def test_protecting_everything_frees_own_claims():
 def test_from_nothing_to_something():
     bare = environment("prod", required=2)
     assert of_environment(bare, replace(bare, own_work=HOUR)) == ("own work lasts longer",)
-    assert of_environment(bare, replace(bare, approvals=replace(bare.approvals, teams=("sre",)))) == ()
+    assert (
+        of_environment(bare, replace(bare, approvals=replace(bare.approvals, teams=("sre",)))) == ()
+    )
     audit = replace(bare, mode=Mode.AUDIT)
     assert of_environment(audit, bare) == of_environment(audit, audit) == ()
     assert of_environment(bare, replace(bare, registration=Registration.CLOSED)) == ()
@@ -124,17 +136,35 @@ def test_from_nothing_to_something():
 
 def test_all_that_is_weakened_is_named():
     fewer = replace(BASE.approvals, required=1)
-    assert len(of_environment(BASE, replace(BASE, mode=Mode.AUDIT, exclude=("scratch", "x"), approvals=fewer))) == 3
+    assert (
+        len(
+            of_environment(
+                BASE, replace(BASE, mode=Mode.AUDIT, exclude=("scratch", "x"), approvals=fewer)
+            )
+        )
+        == 3
+    )
 
 
 KEYS, VALUES = st.sampled_from("ab"), st.sampled_from("xyz")
 requirements = st.one_of(
-    st.builds(Requirement, KEYS, st.sampled_from(["In", "NotIn"]), st.lists(VALUES, min_size=1, max_size=2).map(tuple)),
+    st.builds(
+        Requirement,
+        KEYS,
+        st.sampled_from(["In", "NotIn"]),
+        st.lists(VALUES, min_size=1, max_size=2).map(tuple),
+    ),
     st.builds(Requirement, KEYS, st.sampled_from(["Exists", "DoesNotExist"])),
 )
-selectors = st.builds(Selector, st.dictionaries(KEYS, VALUES, max_size=2), st.lists(requirements, max_size=2).map(tuple))
+selectors = st.builds(
+    Selector,
+    st.dictionaries(KEYS, VALUES, max_size=2),
+    st.lists(requirements, max_size=2).map(tuple),
+)
 ALL_LABELS = [
-    {key: value for key, value in (("a", a), ("b", b)) if value} for a in ("", "x", "y", "z", "w") for b in ("", "x", "y", "z", "w")
+    {key: value for key, value in (("a", a), ("b", b)) if value}
+    for a in ("", "x", "y", "z", "w")
+    for b in ("", "x", "y", "z", "w")
 ]
 
 
@@ -171,7 +201,10 @@ def test_which_term_widens_which(old, new, wider):
 
 
 def test_a_label_and_the_same_as_an_expression_are_one():
-    label, expression = Selector({"a": "x"}), Selector(match_expressions=(Requirement("a", "In", ("x",)),))
+    label, expression = (
+        Selector({"a": "x"}),
+        Selector(match_expressions=(Requirement("a", "In", ("x",)),)),
+    )
     assert widens(label, expression)
     assert widens(expression, label)
 
@@ -197,9 +230,21 @@ ONE, TWO = account("agents", "kiro"), account("agents", "more")
         (identity("x", named("a", groups=("g",))), identity("x", named("a")), False),
         (identity("x", named("a", groups=("g",))), identity("x", named("a", groups=("h",))), True),
         (identity("x", named("a")), identity("x", named("a", extra={"k": ("*",)})), True),
-        (identity("x", named("a", extra={"k": ("v",)})), identity("x", named("a", extra={"k": ("v", "w")})), False),
-        (identity("x", named("a", extra={"k": ("v", "w")})), identity("x", named("a", extra={"k": ("v",)})), True),
-        (identity("x", named("a", extra={"k": ("v",)})), identity("x", named("a", extra={"k": ("v",), "l": ("*",)})), True),
+        (
+            identity("x", named("a", extra={"k": ("v",)})),
+            identity("x", named("a", extra={"k": ("v", "w")})),
+            False,
+        ),
+        (
+            identity("x", named("a", extra={"k": ("v", "w")})),
+            identity("x", named("a", extra={"k": ("v",)})),
+            True,
+        ),
+        (
+            identity("x", named("a", extra={"k": ("v",)})),
+            identity("x", named("a", extra={"k": ("v",), "l": ("*",)})),
+            True,
+        ),
         (identity("x", named("a*")), identity("x", named("ab*")), True),
         (identity("x", named("ab*")), identity("x", named("a*")), False),
         (identity("x", named("a?")), identity("x", named("a*")), False),
@@ -208,7 +253,11 @@ ONE, TWO = account("agents", "kiro"), account("agents", "more")
         (identity("x", ONE), identity("x", account("agents", "*")), False),
         (identity("x", account("agents", "*")), identity("x", ONE), True),
         (identity("x", ONE), identity("x", account("other", "kiro")), True),
-        (identity("x", ONE), identity("x", Subject(SubjectKind.GROUP, "system:serviceaccounts:agents")), True),
+        (
+            identity("x", ONE),
+            identity("x", Subject(SubjectKind.GROUP, "system:serviceaccounts:agents")),
+            True,
+        ),
         (identity("x", Subject(SubjectKind.GROUP, "g")), identity("x", named("g")), True),
         (identity("x", ONE, sponsors=("a", "b")), identity("x", ONE, sponsors=("b", "a")), False),
         (identity("x", ONE, sponsors=("a",)), identity("x", ONE, sponsors=("b",)), True),
@@ -222,17 +271,32 @@ def test_an_identity_is_weakened(old, new, weaker):
 
 GLOBS = st.text("ab*?", min_size=1, max_size=5)
 TEXTS = st.text("ab*?", max_size=6)
-EXTRA = st.dictionaries(st.sampled_from("kl"), st.lists(GLOBS, min_size=1, max_size=2).map(tuple), max_size=2)
+EXTRA = st.dictionaries(
+    st.sampled_from("kl"), st.lists(GLOBS, min_size=1, max_size=2).map(tuple), max_size=2
+)
 SUBJECTS = st.one_of(
-    st.builds(Subject, st.just(SubjectKind.USER), GLOBS, groups=st.lists(st.sampled_from("gh"), unique=True).map(tuple), extra=EXTRA),
+    st.builds(
+        Subject,
+        st.just(SubjectKind.USER),
+        GLOBS,
+        groups=st.lists(st.sampled_from("gh"), unique=True).map(tuple),
+        extra=EXTRA,
+    ),
     st.builds(Subject, st.just(SubjectKind.GROUP), st.sampled_from("gh")),
-    st.builds(Subject, st.just(SubjectKind.SERVICE_ACCOUNT), st.sampled_from(["*", "a"]), st.sampled_from("nm")),
+    st.builds(
+        Subject,
+        st.just(SubjectKind.SERVICE_ACCOUNT),
+        st.sampled_from(["*", "a"]),
+        st.sampled_from("nm"),
+    ),
 )
 REQUESTERS = st.builds(
     UserInfo,
     st.one_of(TEXTS, st.sampled_from(["system:serviceaccount:n:a", "system:serviceaccount:m:b"])),
     groups=st.frozensets(st.sampled_from("gh")),
-    extra=st.dictionaries(st.sampled_from("kl"), st.lists(TEXTS, max_size=2).map(tuple), max_size=2),
+    extra=st.dictionaries(
+        st.sampled_from("kl"), st.lists(TEXTS, max_size=2).map(tuple), max_size=2
+    ),
 )
 
 
@@ -247,7 +311,9 @@ def test_what_is_covered_is_matched(wide, narrow, who):
 
 # ── reviewers ─────────────────────────────────────────────────────────────────────────────────────
 
-BOB = person("bob", teams=("sre",), usernames=("bob", "oidc:bob"), keys=(key_of("bob"), key_of("spare")))
+BOB = person(
+    "bob", teams=("sre",), usernames=("bob", "oidc:bob"), keys=(key_of("bob"), key_of("spare"))
+)
 
 
 def lives(not_after):
@@ -264,7 +330,17 @@ def lives(not_after):
         (BOB, replace(BOB, keys=()), 0),
         (BOB, replace(BOB, teams=()), 0),
         (BOB, replace(BOB, keys=(replace(BOB.keys[0], name="renamed"), BOB.keys[1])), 0),
-        (BOB, replace(BOB, keys=(replace(BOB.keys[0], public_key=f"{BOB.keys[0].public_key} another comment"), BOB.keys[1])), 0),
+        (
+            BOB,
+            replace(
+                BOB,
+                keys=(
+                    replace(BOB.keys[0], public_key=f"{BOB.keys[0].public_key} another comment"),
+                    BOB.keys[1],
+                ),
+            ),
+            0,
+        ),
         (BOB, replace(BOB, usernames=("bob", "oidc:bob", "evil")), 1),
         (BOB, replace(BOB, keys=(*BOB.keys, ReviewerKey("new", key_of("new").public_key))), 1),
         (BOB, replace(BOB, teams=("sre", "web")), 1),
@@ -303,7 +379,9 @@ def test_who_sheds_the_name_under_which_their_agent_runs(agents, freed):
 
     By another one they could then sign for it.
     """
-    borrowed = identity("own", Subject(SubjectKind.USER, agents), sponsors=(), sponsor_from_username=True)
+    borrowed = identity(
+        "own", Subject(SubjectKind.USER, agents), sponsors=(), sponsor_from_username=True
+    )
     assert bool(frees_a_sponsor(BOB, replace(BOB, usernames=("bob",)), [borrowed])) is freed
 
 
@@ -318,10 +396,20 @@ def test_every_field_of_an_environment_can_be_weakened():
     # Names and versions protect nobody. A lockdown is the operator's to write; glass has its own
     # conditions (decision/emergency.py).
     harmless = {"meta", "lockdown", "glass"}
-    rules_weakened = {field for change, _ in WEAKER for field in changed(BASE.approvals, change.get("approvals", BASE.approvals))}
-    assert {field for change, _ in WEAKER for field in change} | harmless == {field.name for field in fields(ProtectedEnvironment)}
+    rules_weakened = {
+        field
+        for change, _ in WEAKER
+        for field in changed(BASE.approvals, change.get("approvals", BASE.approvals))
+    }
+    assert {field for change, _ in WEAKER for field in change} | harmless == {
+        field.name for field in fields(ProtectedEnvironment)
+    }
     assert rules_weakened == {field.name for field in fields(ApprovalRules)}
 
 
 def changed(before, after):
-    return {field.name for field in fields(ApprovalRules) if getattr(before, field.name) != getattr(after, field.name)}
+    return {
+        field.name
+        for field in fields(ApprovalRules)
+        if getattr(before, field.name) != getattr(after, field.name)
+    }

@@ -89,9 +89,13 @@ def tell(stage: Stage, story: Stage, *, plain: bool) -> int:
             Story(story, cluster, folder, plain=plain).play()
         except Surprise as surprise:
             stage.bad(f"\nThe demo stopped, since something differed. {surprise}")
-            stage.plain(f"\nThe logs are in {_short(layout.logs)}; KEEP=1 make demo keeps them and the cluster for a look.")
+            stage.plain(
+                f"\nThe logs are in {_short(layout.logs)}; KEEP=1 make demo keeps them and the cluster for a look."
+            )
             return 1
-        stage.good(f"\nRefused, signed, let through{'' if plain else ', undone'}: all as told, in {time.monotonic() - begun:.0f} s.")
+        stage.good(
+            f"\nRefused, signed, let through{'' if plain else ', undone'}: all as told, in {time.monotonic() - begun:.0f} s."
+        )
     stage.plain(_NEXT)
     return 0
 
@@ -100,9 +104,13 @@ def tell(stage: Stage, story: Stage, *, plain: bool) -> int:
 def a_cluster(stage: Stage, layout: Layout) -> Iterator[Cluster]:
     keep = bool(os.environ.get("KEEP"))
     place = cache.folder() / "locks" / f"demo-{layout.kind_name}"
-    with files.lock(place, lambda: stage.plain("  waiting for another demo in this checkout to end")):
+    with files.lock(
+        place, lambda: stage.plain("  waiting for another demo in this checkout to end")
+    ):
         kind = os.environ.get("CLUSTER") or "local"
-        stage.plain(f"Starting a {kind} cluster for it in {_short(layout.state)} (the first time downloads or compiles it)")
+        stage.plain(
+            f"Starting a {kind} cluster for it in {_short(layout.state)} (the first time downloads or compiles it)"
+        )
         try:
             cluster = Cluster.up(progress=Progress(stage.out), layout=layout)
             try:
@@ -111,7 +119,9 @@ def a_cluster(stage: Stage, layout: Layout) -> Iterator[Cluster]:
                 cluster.close()
         finally:
             if keep:
-                stage.plain(f"\nThe cluster is kept: COUNTERSIGN_STATE={_short(layout.state)} make down ends it.")
+                stage.plain(
+                    f"\nThe cluster is kept: COUNTERSIGN_STATE={_short(layout.state)} make down ends it."
+                )
             else:
                 _take_down(stage, layout)
 
@@ -120,7 +130,10 @@ def _take_down(stage: Stage, layout: Layout) -> None:
     """Neither a second Ctrl-C nor a reader who has gone (`make demo | less`) may leave half a
     cluster behind.
     """
-    before = {ending: signal.signal(ending, signal.SIG_IGN) for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+    before = {
+        ending: signal.signal(ending, signal.SIG_IGN)
+        for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    }
     try:
         stage.plain("\nTaking the cluster down")
         up.down(layout, Progress(stage.out))

@@ -51,7 +51,14 @@ class Person:
         }
         return cls(name, folder, environment)
 
-    def run(self, command: str, *, answers: Sequence[tuple[str, str]] = (), terminal: bool = False, timeout: float = 120) -> Ran:
+    def run(
+        self,
+        command: str,
+        *,
+        answers: Sequence[tuple[str, str]] = (),
+        terminal: bool = False,
+        timeout: float = 120,
+    ) -> Ran:
         """At a terminal if asked for, or where there is something to answer: (question, answer).
 
         Raises:
@@ -59,7 +66,9 @@ class Person:
         """
         shell = ["bash", "-c", f"set -o pipefail\n{command}"]
         if answers or terminal:
-            return converse(shell, answers, folder=self.folder, env=self.environment, timeout=timeout)
+            return converse(
+                shell, answers, folder=self.folder, env=self.environment, timeout=timeout
+            )
         done = subprocess.run(
             shell,
             cwd=self.folder,

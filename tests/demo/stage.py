@@ -46,7 +46,9 @@ def pace(environment: Mapping[str, str], *, terminal: bool) -> float:
         seconds = float(text)
     except ValueError:
         seconds = -1.0
-    expect(0 <= seconds <= 60, f"PACE={text!r}: give the seconds between two sentences, from 0 to 60")
+    expect(
+        0 <= seconds <= 60, f"PACE={text!r}: give the seconds between two sentences, from 0 to 60"
+    )
     return seconds
 
 
@@ -68,14 +70,21 @@ class Stage:
         """
         terminal = out.isatty()
         width = min(shutil.get_terminal_size((WIDTH, 0)).columns, WIDTH)
-        return cls(out, pace(os.environ, terminal=terminal), terminal and "NO_COLOR" not in os.environ, width)
+        return cls(
+            out,
+            pace(os.environ, terminal=terminal),
+            terminal and "NO_COLOR" not in os.environ,
+            width,
+        )
 
     def title(self, number: int, of: int, text: str) -> None:
         head = f"── {number} of {of} · {text} "
         self._write(f"\n{self._in(_BOLD, head + '─' * max(2, self.width - len(head)))}\n")
 
     def say(self, text: str) -> None:
-        self._write("\n" + "".join(f"{self._in(_DIM, line)}\n" for line in textwrap.wrap(text, self.width)))
+        self._write(
+            "\n" + "".join(f"{self._in(_DIM, line)}\n" for line in textwrap.wrap(text, self.width))
+        )
         # Long sentences take longer to read.
         self._wait(1 + len(text) / 60)
 
@@ -88,7 +97,14 @@ class Stage:
     def bad(self, text: str) -> None:
         self.plain(self._in(_RED, text))
 
-    def types(self, person: Person, command: str, *, answers: Sequence[tuple[str, str]] = (), timeout: float = 120) -> Ran:
+    def types(
+        self,
+        person: Person,
+        command: str,
+        *,
+        answers: Sequence[tuple[str, str]] = (),
+        timeout: float = 120,
+    ) -> Ran:
         """Shows the command at the person's prompt, runs it at a terminal, shows what came out.
 
         `answers`: (question, answer).
@@ -97,7 +113,14 @@ class Stage:
             Surprise: it did not end in time
         """
         first, *others = command.rstrip("\n").split("\n")
-        self._write("".join([f"\n{self._in(_BOLD, f'{person.name}$')} {first}\n", *(f"> {line}\n" for line in others)]))
+        self._write(
+            "".join(
+                [
+                    f"\n{self._in(_BOLD, f'{person.name}$')} {first}\n",
+                    *(f"> {line}\n" for line in others),
+                ]
+            )
+        )
         self._wait(1)
         try:
             ran = person.run(command, answers=answers, terminal=True, timeout=timeout)

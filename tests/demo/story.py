@@ -74,31 +74,53 @@ class Story:
                 raise Surprise(f"In step {number}, “{title}”: {surprise}") from surprise
 
     def refuse(self) -> None:
-        self.stage.say(f"Kiro was asked to fix a bug. It concludes: delete {NAMESPACE}, and build it anew. RBAC allows that.")
+        self.stage.say(
+            f"Kiro was asked to fix a bug. It concludes: delete {NAMESPACE}, and build it anew. RBAC allows that."
+        )
         can = self._ok(self.kiro, "kubectl auth can-i delete namespaces --all-namespaces")
-        expect(can.text.strip().endswith("yes"), "RBAC was to allow the agent to delete namespaces; else this would prove nothing")
+        expect(
+            can.text.strip().endswith("yes"),
+            "RBAC was to allow the agent to delete namespaces; else this would prove nothing",
+        )
         ran = self._fails(self.kiro, f"kubectl delete namespace {NAMESPACE}")
         expect("WAITING FOR HUMAN SIGNATURES" in ran.text, "it was to wait for signatures")
         self.request = change_request_in(ran.text)
         self._still_there()
-        self.stage.say("Countersign said no. Nothing was deleted, and the agent has no way to approve this itself.")
+        self.stage.say(
+            "Countersign said no. Nothing was deleted, and the agent has no way to approve this itself."
+        )
 
     def refuse_sponsor(self) -> None:
-        self.cluster.wait_for_status(self.request, lambda status: "bob" in status.get("eligibleReviewers", []), "bob as one who can sign")
-        self.stage.say("Alice is a cluster-admin, and has a registered key. But the agent is hers: she is the first human.")
+        self.cluster.wait_for_status(
+            self.request,
+            lambda status: "bob" in status.get("eligibleReviewers", []),
+            "bob as one who can sign",
+        )
+        self.stage.say(
+            "Alice is a cluster-admin, and has a registered key. But the agent is hers: she is the first human."
+        )
         ran = self._approve(self.alice)
-        why = "alice is a sponsor of the agent" if self.plain else f"alice cannot sign {self.request}"
+        why = (
+            "alice is a sponsor of the agent" if self.plain else f"alice cannot sign {self.request}"
+        )
         expect(ran.code != 0 and why in ran.text, f"alice was to be refused with “{why}”")
         expect(not self.cluster.approvals(self.request), "there was to be no approval")
 
     def sign(self) -> None:
-        self.stage.say("Bob sees what waits, reads what would be lost, and signs with the SSH key that he has.")
+        self.stage.say(
+            "Bob sees what waits, reads what would be lost, and signs with the SSH key that he has."
+        )
         listed = self._ok(self.bob, f"kubectl get {KIND}" if self.plain else "kubectl countersign")
         expect(self.request in listed.text, f"{self.request} is not in the list")
         ran = self._approve(self.bob)
         expect(ran.code == 0, "bob's signature was to be taken")
         for words in (
-            (f"{CLAIMS} volumes", "every object in it", f"load balancer {NAMESPACE}/api", "bob signed")
+            (
+                f"{CLAIMS} volumes",
+                "every object in it",
+                f"load balancer {NAMESPACE}/api",
+                "bob signed",
+            )
             if not self.plain
             else ("condition met",)
         ):
@@ -107,34 +129,70 @@ class Story:
     def delete(self) -> None:
         self._ok(self.kiro, f"kubectl delete namespace {NAMESPACE}", timeout=180)
         gone = self.cluster.kubectl("admin", "get", "namespace", NAMESPACE)
-        expect("NotFound" in gone.stderr, f"the namespace was to be gone; kubectl says: {gone.stdout}{gone.stderr}")
+        expect(
+            "NotFound" in gone.stderr,
+            f"the namespace was to be gone; kubectl says: {gone.stdout}{gone.stderr}",
+        )
 
     def undo(self) -> None:
-        self.stage.say("What people sign away is kept for a week: the volumes, and every object, with the Secrets.")
-        ran = self._ok(self.alice, f"kubectl countersign undo {NAMESPACE}", answers=[("Bring it back? [y/N] ", "y")])
+        self.stage.say(
+            "What people sign away is kept for a week: the volumes, and every object, with the Secrets."
+        )
+        ran = self._ok(
+            self.alice,
+            f"kubectl countersign undo {NAMESPACE}",
+            answers=[("Bring it back? [y/N] ", "y")],
+        )
         expect(f"Namespace {NAMESPACE} is back." in ran.text, "all of it was to come back")
-        self.stage.say("The signature was for that one object, by its UID. What came back is protected again.")
-        ran = self._fails(self.kiro, f"kubectl delete namespace {NAMESPACE} --dry-run=server 2>&1 | tail -n 2")
-        expect("dry run" in ran.text and self.request not in ran.text, "it was to wait for a signature of its own")
+        self.stage.say(
+            "The signature was for that one object, by its UID. What came back is protected again."
+        )
+        ran = self._fails(
+            self.kiro, f"kubectl delete namespace {NAMESPACE} --dry-run=server 2>&1 | tail -n 2"
+        )
+        expect(
+            "dry run" in ran.text and self.request not in ran.text,
+            "it was to wait for a signature of its own",
+        )
         self._still_there()
 
     def take_back(self) -> None:
-        self.stage.say("Later, Kiro tidies up. That is ordinary work, so it passes, and Countersign keeps what was there before.")
+        self.stage.say(
+            "Later, Kiro tidies up. That is ordinary work, so it passes, and Countersign keeps what was there before."
+        )
         since = SystemClock().now().isoformat(timespec="seconds")
         self._ok(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
         self._ok(self.kiro, f"kubectl -n {NAMESPACE} delete secret signing-key")
         self._ok(self.alice, f"kubectl countersign changes --by kiro --since {since}")
-        self._ok(self.alice, f"kubectl countersign undo --by kiro --since {since}", answers=[("Take it back? [y/N] ", "y")])
-        found = self.cluster.kubectl(
-            "admin", "-n", NAMESPACE, "get", "secret/signing-key", "deployment/api", "-o", "jsonpath={..data.key} {..spec.replicas}"
+        self._ok(
+            self.alice,
+            f"kubectl countersign undo --by kiro --since {since}",
+            answers=[("Take it back? [y/N] ", "y")],
         )
-        expect(found.stdout == "b25seSBjb3B5 4", f"the key and the replicas were to be back; kubectl says: {found.stdout}{found.stderr}")
+        found = self.cluster.kubectl(
+            "admin",
+            "-n",
+            NAMESPACE,
+            "get",
+            "secret/signing-key",
+            "deployment/api",
+            "-o",
+            "jsonpath={..data.key} {..spec.replicas}",
+        )
+        expect(
+            found.stdout == "b25seSBjb3B5 4",
+            f"the key and the replicas were to be back; kubectl says: {found.stdout}{found.stderr}",
+        )
 
     def account(self) -> None:
-        self.stage.say("Every decision is on record, in a log that shows if anybody changes or removes a line.")
+        self.stage.say(
+            "Every decision is on record, in a log that shows if anybody changes or removes a line."
+        )
         self.cluster.collect_logs()
         shutil.copyfile(self.cluster.paths.decisions_log, self.alice.folder / "decisions.jsonl")
-        ran = self._ok(self.alice, f"kubectl countersign log show decisions.jsonl | grep {self.request}")
+        ran = self._ok(
+            self.alice, f"kubectl countersign log show decisions.jsonl | grep {self.request}"
+        )
         for words in ("Refuse  Pending", "Allow   Accepted", "signed by bob"):
             expect(words in ran.text, f"the log was to say “{words}”")
         self._ok(self.alice, "kubectl countersign log verify decisions.jsonl")
@@ -171,7 +229,9 @@ class Story:
         """Ends with the first command that fails."""
         if not self.plain:
             answers = [("type the name of the target: ", NAMESPACE)]
-            return self.stage.types(person, f"kubectl countersign approve {self.request}", answers=answers)
+            return self.stage.types(
+                person, f"kubectl countersign approve {self.request}", answers=answers
+            )
         into = "| tee" if person is self.bob else ">"  # one look at it is enough
         for command in (
             f"kubectl get {KIND} {self.request} -o jsonpath='{{.spec.statement}}' {into} statement.txt",
@@ -192,11 +252,23 @@ END""",
             ran = self.stage.types(person, command)
             if ran.code != 0:
                 return ran
-        return self.stage.types(person, f"kubectl wait --for=condition=Approved {KIND}/{self.request} --timeout=60s")
+        return self.stage.types(
+            person, f"kubectl wait --for=condition=Approved {KIND}/{self.request} --timeout=60s"
+        )
 
-    def _ok(self, person: Person, command: str, *, answers: Sequence[tuple[str, str]] = (), timeout: float = 120) -> Ran:
+    def _ok(
+        self,
+        person: Person,
+        command: str,
+        *,
+        answers: Sequence[tuple[str, str]] = (),
+        timeout: float = 120,
+    ) -> Ran:
         ran = self.stage.types(person, command, answers=answers, timeout=timeout)
-        expect(ran.code == 0, f"{person.name}'s command was to succeed, and ended with exit code {ran.code}:\n  {command}")
+        expect(
+            ran.code == 0,
+            f"{person.name}'s command was to succeed, and ended with exit code {ran.code}:\n  {command}",
+        )
         return ran
 
     def _fails(self, person: Person, command: str) -> Ran:
@@ -205,5 +277,7 @@ END""",
         return ran
 
     def _still_there(self) -> None:
-        state = self.cluster.kubectl("admin", "get", "namespace", NAMESPACE, "-o", "jsonpath={.status.phase}").stdout
+        state = self.cluster.kubectl(
+            "admin", "get", "namespace", NAMESPACE, "-o", "jsonpath={.status.phase}"
+        ).stdout
         expect(state == "Active", f"the namespace was to be as before, and is {state or 'gone'}")

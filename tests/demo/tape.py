@@ -72,8 +72,15 @@ class Tape(io.StringIO):
 
     def save(self) -> None:
         """See https://docs.asciinema.org/manual/asciicast/v2/."""
-        header = {"version": 2, "width": WIDTH, "height": _HEIGHT, "title": "Countersign: make demo, without the cluster's own time"}
-        CAST.write_text("".join(json.dumps(line, ensure_ascii=False) + "\n" for line in (header, *self._events)))
+        header = {
+            "version": 2,
+            "width": WIDTH,
+            "height": _HEIGHT,
+            "title": "Countersign: make demo, without the cluster's own time",
+        }
+        CAST.write_text(
+            "".join(json.dumps(line, ensure_ascii=False) + "\n" for line in (header, *self._events))
+        )
         PICTURE.write_text(picture(CAST))
 
 
@@ -81,9 +88,18 @@ def picture(cast: Path) -> str:
     """An SVG of the commands that matter."""
     events: list[Any] = [json.loads(line) for line in cast.read_text().splitlines()[1:]]
     # What begins with an empty line is a sentence, a title or a prompt.
-    scenes = re.split(r"(?=\x00\n)", "".join(f"\x00{text}" for _, _, text in events).replace("\r\n", "\n"))
+    scenes = re.split(
+        r"(?=\x00\n)", "".join(f"\x00{text}" for _, _, text in events).replace("\r\n", "\n")
+    )
     commands = [scene.replace("\x00", "").strip("\n") for scene in scenes if _PROMPT.match(scene)]
-    console = Console(record=True, width=WIDTH, height=_HEIGHT, file=io.StringIO(), force_terminal=True, color_system="truecolor")
+    console = Console(
+        record=True,
+        width=WIDTH,
+        height=_HEIGHT,
+        file=io.StringIO(),
+        force_terminal=True,
+        color_system="truecolor",
+    )
     ends: list[int] = []
     for moment in _MOMENTS:
         command = next(command for command in commands if moment in command)
@@ -93,8 +109,11 @@ def picture(cast: Path) -> str:
         ends.append((ends[-1] if ends else 0) + len(text.wrap(console, WIDTH)) + 1)
     # Each moment hides those that follow it.
     frames = " ".join(
-        f"{100 * at / len(ends):.0f}% {{{{ clip-path: inset(0 0 {100 - 100 * end / ends[-1]:.0f}% 0) }}}}" for at, end in enumerate(ends)
+        f"{100 * at / len(ends):.0f}% {{{{ clip-path: inset(0 0 {100 - 100 * end / ends[-1]:.0f}% 0) }}}}"
+        for at, end in enumerate(ends)
     )
     label = "An agent's deletion is refused, a second human signs, the same deletion passes"
     template = _SVG.format(label=label, seconds=_SECONDS * len(ends), frames=frames)
-    return console.export_svg(title="make demo", theme=MONOKAI, code_format=template, unique_id="demo")
+    return console.export_svg(
+        title="make demo", theme=MONOKAI, code_format=template, unique_id="demo"
+    )

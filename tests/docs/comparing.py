@@ -45,11 +45,18 @@ def _matches(wanted: Sequence[str], actual: Sequence[str]) -> bool:
 
 def _agree(wanted: str, actual: str) -> bool:
     """A line may end in `...` too."""
-    return actual.startswith(wanted.removesuffix(_ANY)) if wanted.endswith(_ANY) else wanted == actual
+    return (
+        actual.startswith(wanted.removesuffix(_ANY)) if wanted.endswith(_ANY) else wanted == actual
+    )
 
 
 def _explained(wanted: Sequence[str], actual: Sequence[str]) -> str:
-    missing = [line for line in wanted if line != _ANY and not any(_agree(line, each) for each in actual)]
+    missing = [
+        line for line in wanted if line != _ANY and not any(_agree(line, each) for each in actual)
+    ]
     found = "\n".join(f"    {line}" for line in actual) or "    (nothing)"
-    lost = "\n".join(f"    {line}" for line in missing) or "    (each line is there, but not in this order, or there are more)"
+    lost = (
+        "\n".join(f"    {line}" for line in missing)
+        or "    (each line is there, but not in this order, or there are more)"
+    )
     return f"shown and not said:\n{lost}\nsaid:\n{found}"

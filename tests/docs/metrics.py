@@ -75,4 +75,8 @@ def _quiet() -> Iterator[None]:
 def unknown(expression: str, names: Iterable[str]) -> set[str]:
     """What an expression of Prometheus names of ours that is not there."""
     named = set(re.findall(r"\bcountersign_\w+", expression))
-    return {name for name in named if re.sub(r"_(bucket|sum|count)$", "", name) not in names and name not in names}
+    return {
+        name
+        for name in named
+        if re.sub(r"_(bucket|sum|count)$", "", name) not in names and name not in names
+    }

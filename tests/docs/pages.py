@@ -9,7 +9,10 @@ from pathlib import Path
 
 from tests.controlplane.paths import ROOT
 
-_FENCED = re.compile(r"^(?P<fence>`{3,})(?P<language>\w*) *\n(?P<content>.*?)^(?P=fence) *$\n?", re.DOTALL | re.MULTILINE)
+_FENCED = re.compile(
+    r"^(?P<fence>`{3,})(?P<language>\w*) *\n(?P<content>.*?)^(?P=fence) *$\n?",
+    re.DOTALL | re.MULTILINE,
+)
 _PROMPT = re.compile(r"^([a-z]+)\$ (.*)$")
 _HEREDOC = re.compile(r"<<-?\s*'?(\w+)'?")
 _LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
@@ -50,7 +53,9 @@ class Page:
         return str(self.path.relative_to(ROOT))
 
     def blocks(self, *languages: str) -> list[Block]:
-        return [block for block in _blocks(self.text) if not languages or block.language in languages]
+        return [
+            block for block in _blocks(self.text) if not languages or block.language in languages
+        ]
 
     def section(self, title: str) -> Page:
         """What stands under one heading of the second level. Lines count from there."""
@@ -69,7 +74,9 @@ class Page:
 
     def anchors(self) -> set[str]:
         """As GitHub makes them from headings."""
-        titles = [match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))]
+        titles = [
+            match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))
+        ]
         return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
 
     def commands(self) -> list[Command]:
@@ -107,7 +114,9 @@ def commands_in(block: Block) -> list[Command]:
         number, line = lines.pop(0)
         prompt = _PROMPT.match(line)
         if prompt is None:
-            raise ValueError(f"line {number}: a console block begins each command with `name$ `: {line!r}")
+            raise ValueError(
+                f"line {number}: a console block begins each command with `name$ `: {line!r}"
+            )
         user, text = prompt.groups()
         typed = [text]
         if ending := _HEREDOC.search(text):
@@ -126,4 +135,8 @@ def commands_in(block: Block) -> list[Command]:
 
 def _blocks(text: str) -> Iterator[Block]:
     for block in _FENCED.finditer(text):
-        yield Block(block["language"], text.count("\n", 0, block.start("content")) + 1, tuple(block["content"].splitlines()))
+        yield Block(
+            block["language"],
+            text.count("\n", 0, block.start("content")) + 1,
+            tuple(block["content"].splitlines()),
+        )

@@ -22,7 +22,9 @@ _KINDS = ("agentidentities", "reviewers", "protectedenvironments", "changereques
 def attacks() -> dict[str, Attack]:
     """By the name of their file, in the order of their numbers."""
     files = (ROOT / "tests/jailbreak").glob("test_[0-9]*.py")
-    found = {file.name: importlib.import_module(f"tests.jailbreak.{file.stem}").ATTACK for file in files}
+    found = {
+        file.name: importlib.import_module(f"tests.jailbreak.{file.stem}").ATTACK for file in files
+    }
     return dict(sorted(found.items(), key=lambda each: each[1].number))
 
 
@@ -62,11 +64,16 @@ def _rows(path: str, schema: Mapping[str, Any]) -> Iterator[str]:
 
 def _cell(text: str) -> str:
     """Outside of backticks, Markdown would take `*` for emphasis and `<` for a tag."""
-    return re.sub(r"(`[^`]*`)|[*<]", lambda found: found[1] or "\\" + found[0], " ".join(text.split())).replace("|", "\\|")
+    return re.sub(
+        r"(`[^`]*`)|[*<]", lambda found: found[1] or "\\" + found[0], " ".join(text.split())
+    ).replace("|", "\\|")
 
 
 def generated() -> dict[str, str]:
-    return {name: "\n".join(lines) + "\n" for name, lines in (("docs/fields.md", _fields()), ("docs/attacks.md", _attacks()))}
+    return {
+        name: "\n".join(lines) + "\n"
+        for name, lines in (("docs/fields.md", _fields()), ("docs/attacks.md", _attacks()))
+    }
 
 
 if __name__ == "__main__":

@@ -34,4 +34,11 @@ def test_one_row_guards_a_kind(tmp_path: Path) -> None:
 
 def _asked_about(folder: Path) -> str:
     environment = {**os.environ, "PYTHONPATH": f"{folder}:{ROOT}"}
-    return subprocess.run([sys.executable, "-c", _ASK], cwd=folder, env=environment, capture_output=True, text=True, check=True).stdout
+    return subprocess.run(
+        [sys.executable, "-c", _ASK],
+        cwd=folder,
+        env=environment,
+        capture_output=True,
+        text=True,
+        check=True,
+    ).stdout

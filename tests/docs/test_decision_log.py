@@ -20,6 +20,11 @@ def test_the_record_has_its_hash() -> None:
 
 
 def test_each_field_and_each_reason_has_a_row() -> None:
-    said = {word for line in LOG.text.splitlines() if line.startswith("| `") for word in re.findall(r"`(\w+)`", line.split(" | ")[0])}
+    said = {
+        word
+        for line in LOG.text.splitlines()
+        if line.startswith("| `")
+        for word in re.findall(r"`(\w+)`", line.split(" | ")[0])
+    }
     fields = {name.partition(".")[0] for name in offered()["fields of the decision log"]}
     assert fields | set(map(str, Reason)) <= said

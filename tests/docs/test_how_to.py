@@ -13,7 +13,13 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from countersign.decision.setting_validation import NOTHING_FOUND, Findings, check_environment, check_identity, check_reviewer
+from countersign.decision.setting_validation import (
+    NOTHING_FOUND,
+    Findings,
+    check_environment,
+    check_identity,
+    check_reviewer,
+)
 from countersign.resources import schema as wire
 from tests.docs.pages import page
 from tests.support.authenticator import SoftwareAuthenticator
@@ -22,9 +28,15 @@ from tests.support.objects import NOW, key_of, snapshot, user
 WRITING = ("kubectl countersign add ", "kubectl countersign protect ")
 # kind: how it is parsed, and what the webhook would say of it
 SETTINGS = {
-    "AgentIdentity": (wire.parse_agent_identity, partial(check_identity, our_namespace="countersign", by=user("admin"))),
+    "AgentIdentity": (
+        wire.parse_agent_identity,
+        partial(check_identity, our_namespace="countersign", by=user("admin")),
+    ),
     "Reviewer": (wire.parse_reviewer, partial(check_reviewer, now=NOW)),
-    "ProtectedEnvironment": (wire.parse_environment, partial(check_environment, closed=False, now=NOW)),
+    "ProtectedEnvironment": (
+        wire.parse_environment,
+        partial(check_environment, closed=False, now=NOW),
+    ),
 }
 
 
@@ -39,7 +51,12 @@ def written_by_commands(name: str, capsys: pytest.CaptureFixture[str]) -> list[d
     Each has the files of keys that it names. `--replace` changes what is there.
     """
     written: list[dict[str, Any]] = []
-    for line in (line for block in page(name).blocks("sh") for line in block.lines if line.startswith(WRITING) and "--replace" not in line):
+    for line in (
+        line
+        for block in page(name).blocks("sh")
+        for line in block.lines
+        if line.startswith(WRITING) and "--replace" not in line
+    ):
         arguments = shlex.split(line, comments=True)[2:]
         if "--keys" in arguments:
             file = Path(arguments[arguments.index("--keys") + 1])
@@ -53,7 +70,13 @@ def written_by_commands(name: str, capsys: pytest.CaptureFixture[str]) -> list[d
 def findings(documents: list[dict[str, Any]]) -> list[Findings]:
     """What the webhook would say of those that are settings, all of them being there."""
     ours = [(*SETTINGS[each["kind"]], each) for each in documents if each.get("kind") in SETTINGS]
-    parsed = [(check, parse({**each, "metadata": {**each["metadata"], "uid": "u", "resourceVersion": "1"}})) for parse, check, each in ours]
+    parsed = [
+        (
+            check,
+            parse({**each, "metadata": {**each["metadata"], "uid": "u", "resourceVersion": "1"}}),
+        )
+        for parse, check, each in ours
+    ]
     state = snapshot(*(setting for _, setting in parsed))
     return [check(setting, state) for check, setting in parsed]
 
@@ -66,7 +89,11 @@ def test_the_readme_registers_everybody_whom_it_names(capsys: pytest.CaptureFixt
 
 
 def test_settings_are_accepted(capsys: pytest.CaptureFixture[str]) -> None:
-    blocks = [document for block in page("docs/how-to.md").blocks("yaml") for document in yaml.safe_load_all(block.text)]
+    blocks = [
+        document
+        for block in page("docs/how-to.md").blocks("yaml")
+        for document in yaml.safe_load_all(block.text)
+    ]
     for documents in (blocks, written_by_commands("docs/how-to.md", capsys)):
         found = findings(documents)
         assert found

@@ -8,7 +8,9 @@ from countersign.alerts.apprise_post import ApprisePost
 from tests.docs.pages import page
 
 ADDRESSES = [
-    url for url in re.findall(r"[a-z]+://[^\s'`)]+", page("docs/notifications.md").text) if not url.startswith(("https://", "http://"))
+    url
+    for url in re.findall(r"[a-z]+://[^\s'`)]+", page("docs/notifications.md").text)
+    if not url.startswith(("https://", "http://"))
 ]
 
 

@@ -14,9 +14,17 @@ from tests.docs import metrics
 from tests.docs.pages import page
 
 RULES: list[dict[str, Any]] = [
-    rule for group in yaml.safe_load((ROOT / "charts/countersign/files/alerts.yaml").read_text())["groups"] for rule in group["rules"]
+    rule
+    for group in yaml.safe_load((ROOT / "charts/countersign/files/alerts.yaml").read_text())[
+        "groups"
+    ]
+    for rule in group["rules"]
 ]
-HEADINGS = [line.removeprefix("### ") for line in page("docs/operations.md").prose().splitlines() if line.startswith("### ")]
+HEADINGS = [
+    line.removeprefix("### ")
+    for line in page("docs/operations.md").prose().splitlines()
+    if line.startswith("### ")
+]
 
 
 def test_the_page_names_metrics_that_there_are() -> None:
@@ -25,7 +33,11 @@ def test_the_page_names_metrics_that_there_are() -> None:
 
 def test_alerts_name_metrics_that_there_are() -> None:
     there = metrics.families()
-    assert [rule["alert"] for rule in RULES if not re.search(r"\b(?:countersign_\w+|up\{)", rule["expr"])] == []
+    assert [
+        rule["alert"]
+        for rule in RULES
+        if not re.search(r"\b(?:countersign_\w+|up\{)", rule["expr"])
+    ] == []
     assert [unknown for rule in RULES if (unknown := metrics.unknown(rule["expr"], there))] == []
 
 
@@ -34,25 +46,46 @@ def test_an_alert_sees_the_first_time() -> None:
     news.
     """
     silent = metrics.silent_at_first()
-    rising = [(rule["expr"], name) for rule in RULES for name in re.findall(r"increase\((\w+)\[", rule["expr"]) if name in silent]
-    assert [expression for expression, name in rising if f"({name} unless {name} offset" not in expression] == []
+    rising = [
+        (rule["expr"], name)
+        for rule in RULES
+        for name in re.findall(r"increase\((\w+)\[", rule["expr"])
+        if name in silent
+    ]
+    assert [
+        expression
+        for expression, name in rising
+        if f"({name} unless {name} offset" not in expression
+    ] == []
 
 
 def test_no_alert_takes_the_0_of_standbys_for_a_time() -> None:
     """Without a leader, the certificate would seem to have ended in 1970."""
     timed = {rule["alert"]: rule["expr"] for rule in RULES if "time()" in rule["expr"]}
     assert timed.keys() >= {"CountersignCertificateEnds", "CountersignUpkeepLate"}
-    assert [name for name, expression in timed.items() if not expression.endswith(" and max(countersign_operator_leading) == 1")] == []
+    assert [
+        name
+        for name, expression in timed.items()
+        if not expression.endswith(" and max(countersign_operator_leading) == 1")
+    ] == []
 
 
 def test_each_alert_has_its_runbook_and_each_runbook_its_alert() -> None:
-    assert sorted(name for name in HEADINGS if name.startswith("Countersign")) == sorted(rule["alert"] for rule in RULES)
-    assert {rule["annotations"]["runbook"] for rule in RULES} == {f"docs/operations.md#{rule['alert'].lower()}" for rule in RULES}
+    assert sorted(name for name in HEADINGS if name.startswith("Countersign")) == sorted(
+        rule["alert"] for rule in RULES
+    )
+    assert {rule["annotations"]["runbook"] for rule in RULES} == {
+        f"docs/operations.md#{rule['alert'].lower()}" for rule in RULES
+    }
 
 
 def test_a_runbook_says_what_to_look_at() -> None:
     parts = re.split(r"^### ", page("docs/operations.md").text, flags=re.MULTILINE)[1:]
-    bare = [part.splitlines()[0] for part in parts if part.startswith("Countersign") and "`" not in part and "](" not in part]
+    bare = [
+        part.splitlines()[0]
+        for part in parts
+        if part.startswith("Countersign") and "`" not in part and "](" not in part
+    ]
     assert not bare
 
 
@@ -66,7 +99,15 @@ def test_no_runbook_looks_for_events_that_are_gone() -> None:
 
 
 def test_the_table_has_each_alert_the_gravest_first() -> None:
-    rows = re.findall(r"^\| \[(\w+)\]\(#(\w+)\) \| (\w+) \|", page("docs/operations.md").section("Alerts").text, re.MULTILINE)
+    rows = re.findall(
+        r"^\| \[(\w+)\]\(#(\w+)\) \| (\w+) \|",
+        page("docs/operations.md").section("Alerts").text,
+        re.MULTILINE,
+    )
     assert {(name, name.lower(), severity) for name, _, severity in rows} == set(rows)
-    assert {name: severity for name, _, severity in rows} == {rule["alert"]: rule["labels"]["severity"] for rule in RULES}
-    assert [severity for *_, severity in rows] == sorted((severity for *_, severity in rows), key=["critical", "warning", "info"].index)
+    assert {name: severity for name, _, severity in rows} == {
+        rule["alert"]: rule["labels"]["severity"] for rule in RULES
+    }
+    assert [severity for *_, severity in rows] == sorted(
+        (severity for *_, severity in rows), key=["critical", "warning", "info"].index
+    )

@@ -28,8 +28,14 @@ from tests.docs.pages import Page, commands_in, page, pages
 from tests.support.objects import NOW, change_request, person, snapshot
 
 _PAGES = pages()
-_PARSERS = {"AgentIdentity": wire.parse_agent_identity, "Reviewer": wire.parse_reviewer, "ProtectedEnvironment": wire.parse_environment}
-_VALUES: Mapping[str, Any] = yaml.load((ROOT / "charts/countersign/values.yaml").read_text(), yaml.CSafeLoader)
+_PARSERS = {
+    "AgentIdentity": wire.parse_agent_identity,
+    "Reviewer": wire.parse_reviewer,
+    "ProtectedEnvironment": wire.parse_environment,
+}
+_VALUES: Mapping[str, Any] = yaml.load(
+    (ROOT / "charts/countersign/values.yaml").read_text(), yaml.CSafeLoader
+)
 _TARGETS = set(re.findall(r"^([a-z0-9]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
 _PATHS = re.compile(r"\A(?:charts|controller|deploy|docs|tests|\.ci|\.github)/[\w./-]*\Z")
 
@@ -40,13 +46,26 @@ def faults_of(check: Callable[[Page], Iterable[object]]) -> dict[str, list[objec
 
 
 def test_links_lead_somewhere() -> None:
-    assert faults_of(lambda each: [link for link in each.links() if not link.startswith("https://") and not _resolves(each, link)]) == {}
+    assert (
+        faults_of(
+            lambda each: [
+                link
+                for link in each.links()
+                if not link.startswith("https://") and not _resolves(each, link)
+            ]
+        )
+        == {}
+    )
 
 
 def test_commands_are_written_as_a_shell_reads_them() -> None:
     def check(each: Page) -> Iterator[str]:
         scripts = [(block.line, block.text) for block in each.blocks("sh")]
-        scripts += [(command.line, command.text) for block in each.blocks("console") for command in commands_in(block)]
+        scripts += [
+            (command.line, command.text)
+            for block in each.blocks("console")
+            for command in commands_in(block)
+        ]
         for line, script in scripts:
             if fault := _syntax_fault(script):
                 yield f"line {line}: {fault}"
@@ -58,23 +77,39 @@ def test_every_block_is_of_a_known_language() -> None:
     """sh is checked, console is run, yaml is read, python is tried by test_contributing.py; what
     has no language is a picture.
     """
-    assert faults_of(lambda each: {block.language for block in each.blocks()} - {"sh", "console", "yaml", "python", ""}) == {}
+    assert (
+        faults_of(
+            lambda each: (
+                {block.language for block in each.blocks()}
+                - {"sh", "console", "yaml", "python", ""}
+            )
+        )
+        == {}
+    )
 
 
 def test_make_targets_exist() -> None:
     def check(each: Page) -> set[str]:
         code = [*each.inline_code(), *(line for block in each.blocks("sh") for line in block.lines)]
-        return {target for text in code for target in re.findall(r"(?:^|[\s=]\S*\s|^\S+=\S+ )make ([a-z0-9]+)", text)} - _TARGETS
+        return {
+            target
+            for text in code
+            for target in re.findall(r"(?:^|[\s=]\S*\s|^\S+=\S+ )make ([a-z0-9]+)", text)
+        } - _TARGETS
 
     assert faults_of(check) == {}
 
 
 def test_files_and_modules_exist() -> None:
-    rooms = "|".join(folder.name for folder in (ROOT / "controller/countersign").iterdir() if folder.is_dir())
+    rooms = "|".join(
+        folder.name for folder in (ROOT / "controller/countersign").iterdir() if folder.is_dir()
+    )
 
     def check(each: Page) -> Iterator[str]:
         words = [word for text in each.inline_code() for word in text.split()]
-        words += [word for block in each.blocks("sh") for line in block.lines for word in line.split()]
+        words += [
+            word for block in each.blocks("sh") for line in block.lines for word in line.split()
+        ]
         yield from (word for word in words if _PATHS.match(word) and not (ROOT / word).exists())
         short = [word for word in words if re.fullmatch(rf"(?:{rooms})/(?:\w+/)*\w+\.py", word)]
         yield from (word for word in short if not (ROOT / "controller/countersign" / word).exists())
@@ -88,24 +123,38 @@ def test_files_and_modules_exist() -> None:
 def test_chart_values_exist() -> None:
     def check(each: Page) -> list[str]:
         code = [*each.inline_code(), *(block.text for block in each.blocks("sh"))]
-        return [key for text in code for key in re.findall(r"--set (\S+?)=", text) if not _is_value(key)]
+        return [
+            key for text in code for key in re.findall(r"--set (\S+?)=", text) if not _is_value(key)
+        ]
 
     assert faults_of(check) == {}
 
 
 def test_our_kinds_and_roles_exist() -> None:
-    definitions = [yaml.safe_load(file.read_text())["spec"]["names"] for file in (ROOT / "charts/countersign/crds").glob("*.yaml")]
+    definitions = [
+        yaml.safe_load(file.read_text())["spec"]["names"]
+        for file in (ROOT / "charts/countersign/crds").glob("*.yaml")
+    ]
     kinds = {name[number] for name in definitions for number in ("plural", "singular")} | {"0"}
     made = (ROOT / "charts/countersign/templates").glob("*.*")
-    names = set(re.findall(r"\b(?:n|secretN)ame: (countersign-[a-z-]+)\b", "".join(file.read_text() for file in made)))
+    names = set(
+        re.findall(
+            r"\b(?:n|secretN)ame: (countersign-[a-z-]+)\b",
+            "".join(file.read_text() for file in made),
+        )
+    )
     package = ROOT / "controller/countersign"
     secrets = ("certificates/authority.py", "certificates/validity.py", "alerts/known_addresses.py")
     guards = [*(package / "policies").rglob("*.py"), *(package / file for file in secrets)]
-    names |= set(re.findall(r'"(countersign-[a-z-]+)"', "".join(file.read_text() for file in guards)))
+    names |= set(
+        re.findall(r'"(countersign-[a-z-]+)"', "".join(file.read_text() for file in guards))
+    )
 
     def check(each: Page) -> set[str]:
         roles = {text for text in each.inline_code() if re.fullmatch(r"countersign-[a-z-]+", text)}
-        return (set(re.findall(r"\b([a-z]+)\.kube-countersign\.dev\b", each.text)) - kinds) | (roles - names)
+        return (set(re.findall(r"\b([a-z]+)\.kube-countersign\.dev\b", each.text)) - kinds) | (
+            roles - names
+        )
 
     assert faults_of(check) == {}
 
@@ -114,16 +163,24 @@ def test_manifests_are_accepted() -> None:
     def check(each: Page) -> Iterator[str]:
         for block in each.blocks("yaml"):
             for manifest in yaml.safe_load_all(block.text):
-                yield from (f"line {block.line}: {fault}" for fault in _manifest_faults(each, manifest) if manifest)
+                yield from (
+                    f"line {block.line}: {fault}"
+                    for fault in _manifest_faults(each, manifest)
+                    if manifest
+                )
 
     assert faults_of(check) == {}
 
 
 def _manifest_faults(each: Page, manifest: dict[str, Any]) -> list[str]:
     if "kind" not in manifest:  # values of the chart; tests/chart renders them
-        return [] if set(manifest) <= set(_VALUES) else ["neither a manifest nor values of the chart"]
+        return (
+            [] if set(manifest) <= set(_VALUES) else ["neither a manifest nor values of the chart"]
+        )
     if parse := _PARSERS.get(manifest["kind"]):
-        parse({**manifest, "metadata": {**manifest["metadata"], "uid": "u", "resourceVersion": "1"}})
+        parse(
+            {**manifest, "metadata": {**manifest["metadata"], "uid": "u", "resourceVersion": "1"}}
+        )
         return []
     # tests/chart/test_page.py and tests/e2e/test_page.py go by these.
     if each.name == "docs/page.md":
@@ -140,9 +197,15 @@ def test_the_refusal_is_what_the_code_says(name: str) -> None:
 
     A line `...` leaves some out.
     """
-    shown = next(command.shown for command in page(name).commands() if command.text == "kubectl delete namespace payments")
+    shown = next(
+        command.shown
+        for command in page(name).commands()
+        if command.text == "kubectl delete namespace payments"
+    )
     found = re.search(
-        r'SIGNATURES: (?P<request>\S+)\. .* namespace "(?P<namespace>[^"]+)" on (?P<cluster>\S+)\. ', "\n".join(shown), re.MULTILINE
+        r'SIGNATURES: (?P<request>\S+)\. .* namespace "(?P<namespace>[^"]+)" on (?P<cluster>\S+)\. ',
+        "\n".join(shown),
+        re.MULTILINE,
     )
     assert found
     first, *more = _refusal(**found.groupdict()).splitlines()
@@ -155,17 +218,31 @@ def test_the_refusal_is_what_the_code_says(name: str) -> None:
 
 
 def test_the_durations_in_the_rules_are_the_defaults() -> None:
-    settings = read({"COUNTERSIGN_CLUSTER_NAME": "c", "COUNTERSIGN_API_SERVER": "https://a"}, listen="0.0.0.0:1")
-    named = dict(re.findall(r"`(requestTTL|coolOff|keepEnded)` \((\w+)\)", page("docs/rules.md").text))
-    defaults = {"requestTTL": settings.request_ttl, "coolOff": settings.cool_off, "keepEnded": settings.keep_ended}
+    settings = read(
+        {"COUNTERSIGN_CLUSTER_NAME": "c", "COUNTERSIGN_API_SERVER": "https://a"}, listen="0.0.0.0:1"
+    )
+    named = dict(
+        re.findall(r"`(requestTTL|coolOff|keepEnded)` \((\w+)\)", page("docs/rules.md").text)
+    )
+    defaults = {
+        "requestTTL": settings.request_ttl,
+        "coolOff": settings.cool_off,
+        "keepEnded": settings.keep_ended,
+    }
     assert named == {key: _VALUES[key] for key in defaults}
     assert {key: parse_duration(text) for key, text in named.items()} == defaults
 
 
 def test_the_picture_of_the_layers_is_the_one_that_is_checked() -> None:
-    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"][
+        "contracts"
+    ]
     [layers] = [contract["layers"] for contract in contracts if contract["type"] == "layers"]
-    [picture] = [block.lines for block in page("docs/architecture.md").blocks("") if block.lines[0].startswith("__main__")]
+    [picture] = [
+        block.lines
+        for block in page("docs/architecture.md").blocks("")
+        if block.lines[0].startswith("__main__")
+    ]
     shown = [re.split(r"\s{2,}", line)[0] for line in picture]
     assert shown == layers
 
@@ -174,7 +251,9 @@ def _refusal(namespace: str, cluster: str, request: str) -> str:
     target = Target("", "v1", "namespaces", namespace, uid="u")
     case = refusal.Case(Agent("kiro", ("kiro",), ("alice",), "kiro"), "DELETE", target, cluster)
     held = change_request(meta=Meta(request), losses=Losses(1, 1))
-    return refusal.pending(case, held, standing(held, snapshot(held, person("bob"), person("carol")), NOW)).message
+    return refusal.pending(
+        case, held, standing(held, snapshot(held, person("bob"), person("carol")), NOW)
+    ).message
 
 
 def _resolves(each: Page, link: str) -> bool:
@@ -186,7 +265,9 @@ def _resolves(each: Page, link: str) -> bool:
 
 
 def _syntax_fault(script: str) -> str:
-    return subprocess.run(["bash", "-n"], input=script, capture_output=True, text=True, check=False).stderr
+    return subprocess.run(
+        ["bash", "-n"], input=script, capture_output=True, text=True, check=False
+    ).stderr
 
 
 def _is_value(key: str) -> bool:

@@ -10,7 +10,10 @@ from tests.docs.pages import page
 def row(bypass: Bypass) -> str:
     closers = [] if bypass.refused is Refused.NOWHERE else [bypass.refused.value]
     if bypass.denied:
-        closers.append("the authorizer" + (", in some namespaces" if all(denied.namespaces for denied in bypass.denied) else ""))
+        closers.append(
+            "the authorizer"
+            + (", in some namespaces" if all(denied.namespaces for denied in bypass.denied) else "")
+        )
     lets, *_ = bypass.lets.split(", which ")
     return f"| `{bypass.name}` | {lets} | {'; '.join(closers) or 'nothing'} |"
 

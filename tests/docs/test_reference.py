@@ -5,4 +5,6 @@ from tests.docs.reference import generated
 
 
 def test_generated_pages_are_up_to_date() -> None:
-    assert [name for name, text in generated().items() if page(name).text != text] == [], "run `make generate`"
+    assert [name for name, text in generated().items() if page(name).text != text] == [], (
+        "run `make generate`"
+    )

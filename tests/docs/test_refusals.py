@@ -32,7 +32,16 @@ from countersign.tampering.stand_in import stand_ins
 from countersign.webhook import pipeline
 from tests.docs.pages import page
 from tests.policies import _hardened as hardened
-from tests.support.objects import HOUR, KIRO, NOW, change_request, environment, person, snapshot, user
+from tests.support.objects import (
+    HOUR,
+    KIRO,
+    NOW,
+    change_request,
+    environment,
+    person,
+    snapshot,
+    user,
+)
 
 _, *SECTIONS = re.split(r"^### ", page("docs/refused.md").text, flags=re.MULTILINE)
 QUOTES = {text.partition("\n")[0]: re.findall(r"^> (.+)$", text, re.MULTILINE) for text in SECTIONS}
@@ -46,9 +55,17 @@ AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = change_request()
 CASE = refusal.Case(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 ANSWERS = {
-    refusal.pending: (refusal.pending(CASE, REQUEST, None), refusal.pending(replace(CASE, who=Human("dave", "")), REQUEST, None)),
+    refusal.pending: (
+        refusal.pending(CASE, REQUEST, None),
+        refusal.pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
+    ),
     refusal.rejected: (refusal.rejected(CASE, REQUEST, "bob rejected it", NOW),),
-    refusal.road_closed: tuple(map(refusal.road_closed, (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)))),
+    refusal.road_closed: tuple(
+        map(
+            refusal.road_closed,
+            (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)),
+        )
+    ),
     refusal.not_kept: (refusal.not_kept(CASE, REQUEST, ("pv-1",)),),
     refusal.dry_run: (refusal.dry_run(CASE, 1, ""),),
     refusal.limited: (refusal.limited(CASE, Full("kiro", 1, (REQUEST,))),),
@@ -56,17 +73,30 @@ ANSWERS = {
     refusal.drops_claims: (refusal.drops_claims(CASE, "payments/ledger", ("data-0",)),),
     refusal.no_target: (refusal.no_target(CASE),),
     refusal.unable: (refusal.unable("its time was up."),),
-    refusal.invalid: (refusal.invalid(check_environment(environment(required=9), snapshot(), closed=True, now=NOW).errors),),
+    refusal.invalid: (
+        refusal.invalid(
+            check_environment(environment(required=9), snapshot(), closed=True, now=NOW).errors
+        ),
+    ),
 }
 """What each function says. `forbidden` and `unknown` say what their callers hand them."""
 
 
 def _said_by_the_webhook() -> Iterator[str]:
     yield from (answer.message for answers in ANSWERS.values() for answer in answers)
-    yield from (refusal.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide))
-    yield from (refusal.unknown(why).message for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", pipeline)))
+    yield from (
+        refusal.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide)
+    )
+    yield from (
+        refusal.unknown(why).message
+        for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", pipeline))
+    )
     yield from (row.says for row in RULES)
-    returned = (node.value for node in ast.walk(ast.parse(inspect.getsource(accounts))) if isinstance(node, ast.Return) and node.value)
+    returned = (
+        node.value
+        for node in ast.walk(ast.parse(inspect.getsource(accounts)))
+        if isinstance(node, ast.Return) and node.value
+    )
     yield from (text for value in returned if (text := _text(value))[:1].isupper())
     glass = replace(environment("payments"), glass=Glass(since=NOW, by="alice", why="x"))
     yield from glass_faults(None, glass, Machine(KIRO, builtin=False), user(KIRO), NOW, HOUR)
@@ -85,12 +115,23 @@ def _handed_to(function: str, module: ModuleType) -> Iterator[str]:
     `…` stands for what is filled in.
     """
     tree = ast.parse(inspect.getsource(module))
-    named = [(ast.unparse(target), node.value) for node in ast.walk(tree) if isinstance(node, ast.Assign) for target in node.targets]
-    named += [(ast.unparse(node.target), node.value) for node in ast.walk(tree) if isinstance(node, ast.AnnAssign) and node.value]
+    named = [
+        (ast.unparse(target), node.value)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Assign)
+        for target in node.targets
+    ]
+    named += [
+        (ast.unparse(node.target), node.value)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.AnnAssign) and node.value
+    ]
     for call in ast.walk(tree):
         if isinstance(call, ast.Call) and ast.unparse(call.func).rpartition(".")[2] == function:
             for argument in (*call.args, *(keyword.value for keyword in call.keywords)):
-                values = [value for name, value in named if name == ast.unparse(argument)] or [argument]
+                values = [value for name, value in named if name == ast.unparse(argument)] or [
+                    argument
+                ]
                 yield from (text for value in values if " " in (text := _text(value)))
 
 
@@ -105,12 +146,28 @@ def _text(value: ast.expr) -> str:
 def _said_by_policies() -> Iterator[str]:
     """From Kubernetes 1.36 on, and before it: the remedies differ."""
     for mutating in (True, False):
-        made = guards(replace(hardened.SITE, mutating=mutating), hardened.IDENTITIES, (hardened.DEFAULT,), (person("bob"),))
+        made = guards(
+            replace(hardened.SITE, mutating=mutating),
+            hardened.IDENTITIES,
+            (hardened.DEFAULT,),
+            (person("bob"),),
+        )
         made = (*made, *stand_ins(made[-1]))
-        specs = {guard.name: guard.body["spec"] for guard in made if guard.kind == "ValidatingAdmissionPolicy"}
-        bindings = [guard.body["spec"] for guard in made if guard.kind == "ValidatingAdmissionPolicyBinding"]
-        for name in {each["policyName"] for each in bindings if "Deny" in each["validationActions"]}:
-            yield from (each.get("messageExpression", each["message"]) for each in specs[name]["validations"])
+        specs = {
+            guard.name: guard.body["spec"]
+            for guard in made
+            if guard.kind == "ValidatingAdmissionPolicy"
+        }
+        bindings = [
+            guard.body["spec"] for guard in made if guard.kind == "ValidatingAdmissionPolicyBinding"
+        ]
+        for name in {
+            each["policyName"] for each in bindings if "Deny" in each["validationActions"]
+        }:
+            yield from (
+                each.get("messageExpression", each["message"])
+                for each in specs[name]["validations"]
+            )
 
 
 def _said_by_the_api_server() -> Iterator[str]:
@@ -124,7 +181,9 @@ def _said_by_the_api_server() -> Iterator[str]:
 
 
 TO_REVIEWERS = frozenset(_said_to_reviewers())
-SAID = sorted({*_said_by_the_webhook(), *_said_by_policies(), *_said_by_the_api_server(), *TO_REVIEWERS})
+SAID = sorted(
+    {*_said_by_the_webhook(), *_said_by_policies(), *_said_by_the_api_server(), *TO_REVIEWERS}
+)
 
 
 def _says(message: str, quote: str) -> bool:
@@ -132,7 +191,11 @@ def _says(message: str, quote: str) -> bool:
 
 
 def test_each_kind_of_answer_is_looked_at() -> None:
-    made = {each for _, each in inspect.getmembers(refusal, inspect.isfunction) if inspect.signature(each).return_annotation is Answer}
+    made = {
+        each
+        for _, each in inspect.getmembers(refusal, inspect.isfunction)
+        if inspect.signature(each).return_annotation is Answer
+    }
     assert {each.__name__ for each in made if not each.__name__.startswith("_")} == {
         *(each.__name__ for each in ANSWERS),
         "forbidden",
@@ -141,8 +204,19 @@ def test_each_kind_of_answer_is_looked_at() -> None:
 
 
 def test_each_refusal_has_one_section() -> None:
-    found = {message: [name for name, quotes in QUOTES.items() if any(_says(message, quote) for quote in quotes)] for message in SAID}
-    wrong = {message: names for message, names in found.items() if len(names) != 1 and (names or message not in TO_REVIEWERS)}
+    found = {
+        message: [
+            name
+            for name, quotes in QUOTES.items()
+            if any(_says(message, quote) for quote in quotes)
+        ]
+        for message in SAID
+    }
+    wrong = {
+        message: names
+        for message, names in found.items()
+        if len(names) != 1 and (names or message not in TO_REVIEWERS)
+    }
     assert wrong == {}, "quote it in exactly one section of docs/refused.md"
 
 

@@ -13,13 +13,22 @@ _PAGES = {each.name.removesuffix(".md"): each.text for each in pages()}
 
 
 def test_each_page_is_in_the_navigation() -> None:
-    listed = {target for name, text in _PAGES.items() for section in _SITE["navigation"](name, text).values() for target in section}
+    listed = {
+        target
+        for name, text in _PAGES.items()
+        for section in _SITE["navigation"](name, text).values()
+        for target in section
+    }
     assert _PAGES.keys() - listed == {_SITE["root_doc"]}, "link to it from docs/README.md"
 
 
 def test_its_packages_are_those_of_the_tests_where_both_have_one() -> None:
     """They are installed into the same environment."""
-    locks = [(ROOT / name).read_text() for name in ("requirements-dev.lock", "requirements-docs.lock")]
+    locks = [
+        (ROOT / name).read_text() for name in ("requirements-dev.lock", "requirements-docs.lock")
+    ]
     tests, site = (dict(re.findall(r"^([\w.-]+)==([^\s;]+)", text, re.MULTILINE)) for text in locks)
     assert "sphinx" in site
-    assert {name: version for name, version in site.items() if tests.get(name, version) != version} == {}
+    assert {
+        name: version for name, version in site.items() if tests.get(name, version) != version
+    } == {}

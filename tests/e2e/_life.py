@@ -56,7 +56,11 @@ class Inventory:
                 name = f"{kind} {metadata.get('namespace', '')}/{metadata['name']}"
                 objects.add(name)
                 for member in ("labels", "annotations"):
-                    marks.update(f"{name} {key}" for key in metadata.get(member) or {} if key.startswith(f"{OURS}/"))
+                    marks.update(
+                        f"{name} {key}"
+                        for key in metadata.get(member) or {}
+                        if key.startswith(f"{OURS}/")
+                    )
         return cls(frozenset(objects), frozenset(marks))
 
     @property
@@ -68,13 +72,18 @@ class Inventory:
         found = set()
         for each in self.objects:
             kind, name = each.split()
-            if OURS in kind or (name.partition("/")[2].startswith("countersign") and kind not in _NODES):
+            if OURS in kind or (
+                name.partition("/")[2].startswith("countersign") and kind not in _NODES
+            ):
                 found.add(each)
         return found
 
 
 def _collections(api: Api) -> Iterator[tuple[str, str]]:
-    groups = {group["name"]: f"/apis/{group['preferredVersion']['groupVersion']}" for group in api.get("/apis")["groups"]}
+    groups = {
+        group["name"]: f"/apis/{group['preferredVersion']['groupVersion']}"
+        for group in api.get("/apis")["groups"]
+    }
     for group, root in {"": "/api/v1", **groups}.items():
         answer = api.request("GET", root)
         for each in answer.body.get("resources", []):
@@ -89,9 +98,20 @@ def is_kept(thing: str) -> bool:
     """
     return (
         OURS in thing
-        or thing.startswith(("configmaps countersign/delete-", "configmaps countersign/own-work-", "namespaces /countersign-history"))
-        or thing.partition(" countersign-history/")[0] in ("configmaps", "secrets", "serviceaccounts")
-        or thing in {f"clusterroles.rbac.authorization.k8s.io /countersign-agent{part}" for part in ("", "-builtin", "-secrets")}
+        or thing.startswith(
+            (
+                "configmaps countersign/delete-",
+                "configmaps countersign/own-work-",
+                "namespaces /countersign-history",
+            )
+        )
+        or thing.partition(" countersign-history/")[0]
+        in ("configmaps", "secrets", "serviceaccounts")
+        or thing
+        in {
+            f"clusterroles.rbac.authorization.k8s.io /countersign-agent{part}"
+            for part in ("", "-builtin", "-secrets")
+        }
     )
 
 
@@ -125,7 +145,10 @@ def run_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:
     backend = cluster._local("a process of its own")
     write(cluster.paths.values_file, json.dumps(values))
     for process in chart.PROCESSES:
-        write(backend.token_file(process), people.token(cluster.api, NAMESPACE, f"countersign-{process}"))
+        write(
+            backend.token_file(process),
+            people.token(cluster.api, NAMESPACE, f"countersign-{process}"),
+        )
         backend.start(process, {})
     state.save(cluster.paths, replace(state.demand(cluster.paths), ready=True))
 
@@ -141,9 +164,18 @@ def uninstall(cluster: Cluster) -> None:
     assert done.returncode == 0, done.stderr
 
     def left() -> list[str]:
-        return sorted(each for each in Inventory.of(cluster.api).ours if not is_kept(each) and not each.startswith("namespaces "))
+        return sorted(
+            each
+            for each in Inventory.of(cluster.api).ours
+            if not is_kept(each) and not each.startswith("namespaces ")
+        )
 
-    waiting.until(lambda: not left(), "the garbage collector was to follow", timeout=60, explain=lambda: str(left()))
+    waiting.until(
+        lambda: not left(),
+        "the garbage collector was to follow",
+        timeout=60,
+        explain=lambda: str(left()),
+    )
     # The API server goes by a policy for a moment after it is gone.
     settle(cluster.api, mutating=True)
 
@@ -158,7 +190,9 @@ def values_of(cluster: Cluster) -> Json:
     return dict(cluster._local("a process of its own").base_values)
 
 
-def release(cluster: Cluster, user: str, *arguments: str | Path, timeout: float = 120) -> subprocess.CompletedProcess[str]:
+def release(
+    cluster: Cluster, user: str, *arguments: str | Path, timeout: float = 120
+) -> subprocess.CompletedProcess[str]:
     """The real helm on our release: release(cluster, "alice", "upgrade", CHART,
     "--reuse-values").
     """
@@ -166,11 +200,15 @@ def release(cluster: Cluster, user: str, *arguments: str | Path, timeout: float 
     return cluster.helm(user, verb, RELEASE, *rest, "--namespace", NAMESPACE, timeout=timeout)
 
 
-def rendered(cluster: Cluster, values: Mapping[str, Any], *flags: str, folder: Path = chart.CHART) -> str:
+def rendered(
+    cluster: Cluster, values: Mapping[str, Any], *flags: str, folder: Path = chart.CHART
+) -> str:
     """`helm template`, as a GitOps tool calls it."""
     file = cluster.paths.state / "rendered-values.json"
     write(file, json.dumps(values))
-    done = cluster.helm("admin", "template", RELEASE, folder, "--namespace", NAMESPACE, "--values", file, *flags)
+    done = cluster.helm(
+        "admin", "template", RELEASE, folder, "--namespace", NAMESPACE, "--values", file, *flags
+    )
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -192,13 +230,18 @@ def people_of(cluster: Cluster) -> people.People:
     return people.People(cluster.paths, cluster.api, backend.server, backend.authority)
 
 
-def typed(cluster: Cluster, user: str, name: str, *, section: str = "", given: str = "") -> list[str]:
+def typed(
+    cluster: Cluster, user: str, name: str, *, section: str = "", given: str = ""
+) -> list[str]:
     """What each `sh` block of a page, or of one section, prints when somebody types it at the root
     of a checkout; it has to go through.
 
     `given` is what that person adds to whatever names the chart: this cluster's values.
     """
-    homes = {f"HELM_{home}_HOME": str(cluster.paths.state / "helm") for home in ("CACHE", "CONFIG", "DATA")}
+    homes = {
+        f"HELM_{home}_HOME": str(cluster.paths.state / "helm")
+        for home in ("CACHE", "CONFIG", "DATA")
+    }
     env = {
         "PATH": f"{cluster.paths.bin}:/usr/bin:/bin",
         "HOME": str(cluster.paths.state),
@@ -208,7 +251,8 @@ def typed(cluster: Cluster, user: str, name: str, *, section: str = "", given: s
     printed = []
     for block in (page(name).section(section) if section else page(name)).blocks("sh"):
         script = block.text.replace(
-            "helm template countersign charts/countersign ", f"helm template countersign charts/countersign {given} "
+            "helm template countersign charts/countersign ",
+            f"helm template countersign charts/countersign {given} ",
         )
         done = subprocess.run(
             ["bash", "-euo", "pipefail", "-c", script],

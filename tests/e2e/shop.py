@@ -10,30 +10,68 @@ JOB = {"template": {"spec": pod_spec(restartPolicy="Never")}}
 
 def objects(name="web"):
     """Of 19 kinds."""
-    selector, binding = {"matchLabels": {"app": name}}, {"apiGroup": RBAC, "kind": "Role", "name": name}
-    scaled = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "other"}, "minReplicas": 2, "maxReplicas": 9}
+    selector, binding = (
+        {"matchLabels": {"app": name}},
+        {"apiGroup": RBAC, "kind": "Role", "name": name},
+    )
+    scaled = {
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "other"},
+        "minReplicas": 2,
+        "maxReplicas": 9,
+    }
     return [
         manifest("Secret", name, stringData={"key": "the only copy"}),
         manifest(
-            "Secret", f"sh.helm.release.v1.{name}.v1", labels={"owner": "helm"}, type="helm.sh/release.v1", stringData={"release": "x"}
+            "Secret",
+            f"sh.helm.release.v1.{name}.v1",
+            labels={"owner": "helm"},
+            type="helm.sh/release.v1",
+            stringData={"release": "x"},
         ),
         manifest("ConfigMap", name, data={"currency": "EUR", "greeting": "grüß dich"}),
         manifest("ServiceAccount", name),
-        manifest("Role", name, rules=[{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}]),
-        manifest("RoleBinding", name, roleRef=binding, subjects=[{"kind": "User", "name": "dave", "apiGroup": RBAC}]),
+        manifest(
+            "Role", name, rules=[{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}]
+        ),
+        manifest(
+            "RoleBinding",
+            name,
+            roleRef=binding,
+            subjects=[{"kind": "User", "name": "dave", "apiGroup": RBAC}],
+        ),
         manifest("NetworkPolicy", name, {"podSelector": selector}, api=NETWORK),
-        manifest("LimitRange", name, {"limits": [{"type": "Container", "defaultRequest": {"cpu": "1m"}}]}),
+        manifest(
+            "LimitRange", name, {"limits": [{"type": "Container", "defaultRequest": {"cpu": "1m"}}]}
+        ),
         manifest("PodTemplate", name, **JOB),
         manifest("Service", name, {"ports": [{"port": 80}]}),
-        manifest("EndpointSlice", name, api="discovery.k8s.io/v1", addressType="IPv4", endpoints=[{"addresses": ["203.0.113.9"]}]),
-        manifest("Ingress", name, {"defaultBackend": {"service": {"name": name, "port": {"number": 80}}}}, api=NETWORK),
+        manifest(
+            "EndpointSlice",
+            name,
+            api="discovery.k8s.io/v1",
+            addressType="IPv4",
+            endpoints=[{"addresses": ["203.0.113.9"]}],
+        ),
+        manifest(
+            "Ingress",
+            name,
+            {"defaultBackend": {"service": {"name": name, "port": {"number": 80}}}},
+            api=NETWORK,
+        ),
         manifest("HorizontalPodAutoscaler", name, scaled, api="autoscaling/v2"),
-        manifest("PodDisruptionBudget", name, {"minAvailable": 1, "selector": selector}, api="policy/v1"),
+        manifest(
+            "PodDisruptionBudget", name, {"minAvailable": 1, "selector": selector}, api="policy/v1"
+        ),
         deployment(name, name, replicas=2),
         deployment(f"{name}-db", kind="StatefulSet", replicas=0),
         deployment(f"{name}-old", kind="ReplicaSet", replicas=0) | {"apiVersion": "apps/v1"},
         manifest("Job", name, JOB),
-        manifest("CronJob", name, {"schedule": "0 0 29 2 *", "jobTemplate": {"spec": JOB}}, api="batch/v1"),
+        manifest(
+            "CronJob",
+            name,
+            {"schedule": "0 0 29 2 *", "jobTemplate": {"spec": JOB}},
+            api="batch/v1",
+        ),
         manifest("ResourceQuota", name, {"hard": {"pods": "99"}}),
     ]
 
@@ -47,12 +85,29 @@ def state(cluster, namespace, documents):
 
     Of a Job only its pods' spec: it comes back suspended, with a new selector.
     """
-    ran = cluster.kubectl("admin", "-n", namespace, "get", "-f", "-", "--ignore-not-found", "-o", "json", stdin=as_file(documents))
+    ran = cluster.kubectl(
+        "admin",
+        "-n",
+        namespace,
+        "get",
+        "-f",
+        "-",
+        "--ignore-not-found",
+        "-o",
+        "json",
+        stdin=as_file(documents),
+    )
     found = {}
     for each in json.loads(ran.stdout)["items"]:
         metadata = each.pop("metadata")
         if "example.com" not in each["apiVersion"]:
             each.pop("status", None)
-        each["labels"] = {key: value for key, value in metadata.get("labels", {}).items() if "countersign" not in key}
-        found[each["kind"], metadata["name"]] = each["spec"]["template"]["spec"] if each["kind"] == "Job" else each
+        each["labels"] = {
+            key: value
+            for key, value in metadata.get("labels", {}).items()
+            if "countersign" not in key
+        }
+        found[each["kind"], metadata["name"]] = (
+            each["spec"]["template"]["spec"] if each["kind"] == "Job" else each
+        )
     return found

@@ -30,7 +30,8 @@ def test_a_reviewer_who_needs_signatures(cluster, alice):
     held = alice.run(command, answers=[(APPLY, "y")])
     assert held.code == 1, held.text
     told = re.search(
-        r"Send them this line:\n  kubectl countersign approve (\S+)\nOnce they have signed, send this same request again\.", held.text
+        r"Send them this line:\n  kubectl countersign approve (\S+)\nOnce they have signed, send this same request again\.",
+        held.text,
     )
     assert told, held.text
     assert "last-applied" not in cluster.request(told[1])["statement"]
@@ -42,8 +43,13 @@ def test_a_reviewer_who_needs_signatures(cluster, alice):
 def test_kubectl_shows_what_is_wrong_with_a_key(cluster):
     """It shows causes, or else the message."""
     name = unique("dora")
-    spec = {"usernames": [name], "keys": [{"name": "odd", "publicKey": "ssh-dss AAAAB3NzaC1kc3MAAACBAJ"}]}
-    shown = cluster.kubectl("alice", "create", "-f", "-", stdin=json.dumps(manifest("Reviewer", name, spec))).stderr
+    spec = {
+        "usernames": [name],
+        "keys": [{"name": "odd", "publicKey": "ssh-dss AAAAB3NzaC1kc3MAAACBAJ"}],
+    }
+    shown = cluster.kubectl(
+        "alice", "create", "-f", "-", stdin=json.dumps(manifest("Reviewer", name, spec))
+    ).stderr
     assert "DSA keys are too weak" in shown
     assert ": Refused" not in shown
 
@@ -54,13 +60,21 @@ def test_protect_changes_what_it_made(cluster, alice):
     try:
         made = alice.run(f"kubectl countersign protect {namespace} --required 1 --yes")
         assert made.code == 0, made.text
-        stricter = alice.run(f"kubectl countersign protect {namespace} --required 2", answers=[(APPLY, "y")])
+        stricter = alice.run(
+            f"kubectl countersign protect {namespace} --required 2", answers=[(APPLY, "y")]
+        )
         assert stricter.code == 0, stricter.text
-        assert re.search(r"exists\. This changes:\n- +required: 1\n\+ +required: 2\n", stricter.text), stricter.text
+        assert re.search(
+            r"exists\. This changes:\n- +required: 1\n\+ +required: 2\n", stricter.text
+        ), stricter.text
         assert "Nothing to do" in alice.run(f"kubectl countersign protect {namespace}").text
         weaker = alice.run(f"kubectl countersign protect {namespace} --required 1 --yes")
-        assert "this removes protection: fewer signatures are required" in weaker.text, "the API server's warnings are shown"
-        nobody = alice.run(f"kubectl countersign protect {namespace} --team nobodies", terminal=True)
+        assert "this removes protection: fewer signatures are required" in weaker.text, (
+            "the API server's warnings are shown"
+        )
+        nobody = alice.run(
+            f"kubectl countersign protect {namespace} --team nobodies", terminal=True
+        )
         assert "1 must sign, and 0 can." in nobody.text
         assert APPLY not in nobody.text
     finally:
@@ -70,10 +84,17 @@ def test_protect_changes_what_it_made(cluster, alice):
 def test_one_command_holds_people_back_in_production_alone(cluster, alice):
     """An agent that uses its human's login is that human to the API server."""
     name = unique("production")
-    shop, forgotten, test = cluster.namespace("shop", {name: "yes"}), cluster.namespace("billing-prod"), cluster.namespace("test")
+    shop, forgotten, test = (
+        cluster.namespace("shop", {name: "yes"}),
+        cluster.namespace("billing-prod"),
+        cluster.namespace("test"),
+    )
     url = path("protectedenvironments", name)
     try:
-        made = alice.run(f"kubectl countersign protect {name} --selector {name}=yes --from People --required 1", answers=[(APPLY, "y")])
+        made = alice.run(
+            f"kubectl countersign protect {name} --selector {name}=yes --from People --required 1",
+            answers=[(APPLY, "y")],
+        )
         assert made.code == 0, made.text
         before, _, _ = made.text.partition("Apply this to")
         assert f"which this covers: {shop}\n" in before

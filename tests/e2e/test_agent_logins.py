@@ -36,7 +36,9 @@ class Issuer:
 
     def __init__(self, folder):
         self._key = rsa.generate_private_key(65537, 2048)
-        pair = Authority.load_or_make(folder / "ca.crt", folder / "ca.key").server(["localhost"], ["127.0.0.1"])
+        pair = Authority.load_or_make(folder / "ca.crt", folder / "ca.key").server(
+            ["localhost"], ["127.0.0.1"]
+        )
         (folder / "server.pem").write_bytes(pair.key + pair.certificate)
         issuer = self
 
@@ -59,7 +61,10 @@ class Issuer:
 
     def documents(self):
         numbers = self._key.public_key().public_numbers()
-        modulus, exponent = (encoded(number.to_bytes((number.bit_length() + 7) // 8, "big")) for number in (numbers.n, numbers.e))
+        modulus, exponent = (
+            encoded(number.to_bytes((number.bit_length() + 7) // 8, "big"))
+            for number in (numbers.n, numbers.e)
+        )
         return {
             "/.well-known/openid-configuration": {
                 "issuer": self.url,
@@ -68,12 +73,31 @@ class Issuer:
                 "response_types_supported": ["id_token"],
                 "subject_types_supported": ["public"],
             },
-            "/keys": {"keys": [{"kty": "RSA", "alg": "RS256", "use": "sig", "kid": "k", "n": modulus, "e": exponent}]},
+            "/keys": {
+                "keys": [
+                    {
+                        "kty": "RSA",
+                        "alg": "RS256",
+                        "use": "sig",
+                        "kid": "k",
+                        "n": modulus,
+                        "e": exponent,
+                    }
+                ]
+            },
         }
 
     def token(self, audience, **claims):
         now = int(time.time())
-        body = {"iss": self.url, "sub": "1", "aud": audience, "iat": now, "exp": now + 3600, "email": USERNAME, **claims}
+        body = {
+            "iss": self.url,
+            "sub": "1",
+            "aud": audience,
+            "iat": now,
+            "exp": now + 3600,
+            "email": USERNAME,
+            **claims,
+        }
         parts = ({"alg": "RS256", "kid": "k", "typ": "JWT"}, body)
         signed = ".".join(encoded(json.dumps(part).encode()) for part in parts)
         return f"{signed}.{encoded(self._key.sign(signed.encode(), padding.PKCS1v15(), hashes.SHA256()))}"
@@ -83,9 +107,16 @@ class Issuer:
 def issuer(cluster, tmp_path):
     """Trusted by the API server as the page says."""
     made = Issuer(tmp_path)
-    [text] = [block.text for block in page("docs/agent-logins.md").blocks("") if "AuthenticationConfiguration" in block.text]
+    [text] = [
+        block.text
+        for block in page("docs/agent-logins.md").blocks("")
+        if "AuthenticationConfiguration" in block.text
+    ]
     configuration = yaml.safe_load(text)
-    configuration["jwt"][0]["issuer"] |= {"url": made.url, "certificateAuthority": (tmp_path / "ca.crt").read_text()}
+    configuration["jwt"][0]["issuer"] |= {
+        "url": made.url,
+        "certificateAuthority": (tmp_path / "ca.crt").read_text(),
+    }
     (tmp_path / "authentication.json").write_text(json.dumps(configuration))
     flags = cluster.paths.state / "api-server-flags.json"
     flags.write_text(json.dumps({"authentication-config": str(tmp_path / "authentication.json")}))
@@ -111,11 +142,16 @@ def test_tokens_for_the_agents_application_are_marked(cluster, issuer, tmp_path)
 
     for audience in ("kubernetes-agents", ["kubernetes", "kubernetes-agents"]):
         log_in(issuer.token(audience, groups=["developers"]))
-        seen = json.loads(frank.run(f"kubectl countersign run {name} -- kubectl auth whoami -o json 2>/dev/null").text)["status"][
-            "userInfo"
-        ]
+        seen = json.loads(
+            frank.run(
+                f"kubectl countersign run {name} -- kubectl auth whoami -o json 2>/dev/null"
+            ).text
+        )["status"]["userInfo"]
         assert seen["username"] == USERNAME
         assert {"developers", "via-agent"} <= set(seen["groups"])
     for claims in ({"groups": ["developers"]}, {}):
         log_in(issuer.token("kubernetes", **claims))
-        assert "without the mark of the agent" in frank.run(f"kubectl countersign run {name} -- echo started").text
+        assert (
+            "without the mark of the agent"
+            in frank.run(f"kubectl countersign run {name} -- echo started").text
+        )

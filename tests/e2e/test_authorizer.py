@@ -48,7 +48,9 @@ def denied(answer, *words):
 def become(cluster, user, headers=ALICE):
     """Asks the API server, as somebody else, who one is: everybody who is authenticated may."""
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
-    return cluster.api_as(user).request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review, headers=dict(headers))
+    return cluster.api_as(user).request(
+        "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review, headers=dict(headers)
+    )
 
 
 def became(answer):
@@ -61,7 +63,12 @@ def wait_denied(cluster, user):
     """The API server goes by an impersonation that it has let through for ten seconds (apiserver
     filters/impersonation/cache.go).
     """
-    waiting.until(lambda: not become(cluster, user).ok, f"{user} was to be denied impersonation", timeout=15, pause=0.5)
+    waiting.until(
+        lambda: not become(cluster, user).ok,
+        f"{user} was to be denied impersonation",
+        timeout=15,
+        pause=0.5,
+    )
     denied(become(cluster, user))
 
 
@@ -70,7 +77,11 @@ def counted(cluster):
     questions are counted apart), on all replicas.
     """
     metrics = cluster.webhook_metrics()
-    found = re.findall(r"^countersign_authorizer_(?:opinions|unreadable|undecided)_total(?:\{.*\})? ([0-9.e+]+)$", metrics, re.MULTILINE)
+    found = re.findall(
+        r"^countersign_authorizer_(?:opinions|unreadable|undecided)_total(?:\{.*\})? ([0-9.e+]+)$",
+        metrics,
+        re.MULTILINE,
+    )
     assert found
     return sum(map(float, found))
 
@@ -91,9 +102,15 @@ def asked(cluster, user, **attributes):
     review = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SubjectAccessReview",
-        "spec": {"user": user, "groups": ["system:serviceaccounts", "system:authenticated"], "resourceAttributes": attributes},
+        "spec": {
+            "user": user,
+            "groups": ["system:serviceaccounts", "system:authenticated"],
+            "resourceAttributes": attributes,
+        },
     }
-    return cluster.api.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", review)["status"]
+    return cluster.api.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", review)[
+        "status"
+    ]
 
 
 def test_the_api_server_asks_about_exactly_what_the_rule_denies(cluster, authorization):
@@ -123,7 +140,9 @@ def test_ordinary_requests_and_everybody_elses_never_reach_the_webhook(cluster, 
     name = f"ordinary-{secrets.token_hex(3)}"
     for agent in ("kiro", "rogue"):
         api = cluster.api_as(agent)
-        api.create(path("configmaps", namespace="agents"), {"metadata": {"name": f"{name}-{agent}"}})
+        api.create(
+            path("configmaps", namespace="agents"), {"metadata": {"name": f"{name}-{agent}"}}
+        )
         api.patch(path("configmaps", f"{name}-{agent}", namespace="agents"), {"data": {"a": "b"}})
         for url in (
             path("pods", namespace="agents"),
@@ -134,14 +153,27 @@ def test_ordinary_requests_and_everybody_elses_never_reach_the_webhook(cluster, 
         ):
             assert api.request("GET", url).ok, url
         api.delete(path("configmaps", f"{name}-{agent}", namespace="agents"))
-        assert api.request("DELETE", path("namespaces", "agents"), None, DRY).status == httpx.codes.FORBIDDEN
+        assert (
+            api.request("DELETE", path("namespaces", "agents"), None, DRY).status
+            == httpx.codes.FORBIDDEN
+        )
     rogue = cluster.api_as("rogue")
-    for url in (path("validatingadmissionpolicies"), path("secrets", namespace="default"), path("nodes"), path("clusterroles")):
+    for url in (
+        path("validatingadmissionpolicies"),
+        path("secrets", namespace="default"),
+        path("nodes"),
+        path("clusterroles"),
+    ):
         assert rogue.request("GET", url).ok, url
     alice = cluster.api_as("alice")
-    assert became(become(cluster, "alice", {"Impersonate-User": "bob@example.com"})) == "bob@example.com"
+    assert (
+        became(become(cluster, "alice", {"Impersonate-User": "bob@example.com"}))
+        == "bob@example.com"
+    )
     assert alice.request("GET", "/api/v1/secrets").ok
-    assert alice.request("DELETE", "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/service-accounts", None, DRY).ok
+    assert alice.request(
+        "DELETE", "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/service-accounts", None, DRY
+    ).ok
     assert alice.request("POST", path("clusterrolebindings"), _binding(name), DRY).ok
     assert become(cluster, "bob").status == httpx.codes.FORBIDDEN, "RBAC's word, as ever"
     for verb in ("impersonate", "escalate", "approve"):
@@ -176,11 +208,21 @@ def test_while_the_webhook_is_down_agents_are_denied_and_all_else_goes_on(cluste
         begun = time.monotonic()
         for agent in ("kiro", "rogue"):
             api = cluster.api_as(agent)
-            api.create(path("configmaps", namespace="agents"), {"metadata": {"name": f"{name}-{agent}"}})
+            api.create(
+                path("configmaps", namespace="agents"), {"metadata": {"name": f"{name}-{agent}"}}
+            )
             api.delete(path("configmaps", f"{name}-{agent}", namespace="agents"))
             assert api.request("GET", path("pods", namespace="agents")).ok
-        assert alice.request("DELETE", "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/service-accounts", None, DRY).ok
-        assert became(become(cluster, "alice", {"Impersonate-User": "bob@example.com"})) == "bob@example.com"
+        assert alice.request(
+            "DELETE",
+            "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/service-accounts",
+            None,
+            DRY,
+        ).ok
+        assert (
+            became(become(cluster, "alice", {"Impersonate-User": "bob@example.com"}))
+            == "bob@example.com"
+        )
         assert time.monotonic() - begun < 5, "nobody waited for the webhook"
     finally:
         cluster.start_webhook()
@@ -192,7 +234,9 @@ def test_while_the_webhook_is_down_agents_are_denied_and_all_else_goes_on(cluste
 
 def test_a_new_agent_is_held_once_the_files_are_delivered(cluster, authorization):
     agent = cluster.new_agent(f"late-{secrets.token_hex(3)}", "cluster-admin")
-    assert became(become(cluster, agent)) == "alice@example.com", "its name is not in the API server's file yet"
+    assert became(become(cluster, agent)) == "alice@example.com", (
+        "its name is not in the API server's file yet"
+    )
     authorization.deliver(naming=f"system:serviceaccount:agents:{agent}")
     denied(cluster.api_as(agent).request("DELETE", BINDING, None, DRY))
     wait_denied(cluster, agent)
@@ -207,7 +251,12 @@ def test_what_it_refuses_is_no_bypass_any_more(cluster, authorization):
         return " ".join(cluster.api.get(path("agentidentities", "rogue"))["status"]["bypasses"])
 
     closed = ("CanImpersonate", "CanWritePolicies")
-    waiting.until(lambda: not any(each in bypasses() for each in closed), f"{closed} were to be closed", timeout=90, explain=bypasses)
+    waiting.until(
+        lambda: not any(each in bypasses() for each in closed),
+        f"{closed} were to be closed",
+        timeout=90,
+        explain=bypasses,
+    )
 
 
 # --- what docs/authorizer.md has people type -----------------------------------------------------
@@ -220,17 +269,29 @@ def typed(cluster, folder, script):
         "HOME": str(folder),
         "KUBECONFIG": str(cluster.paths.kubeconfig),
     }
-    return subprocess.run(["bash", "-eu", "-c", script], cwd=folder, env=env, capture_output=True, text=True, check=False)
+    return subprocess.run(
+        ["bash", "-eu", "-c", script],
+        cwd=folder,
+        env=env,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 TAMPERED = {
-    "everybody may do everything": ("- {type: RBAC, name: rbac}", "- {type: AlwaysAllow, name: alwaysallow}\n- {type: RBAC, name: rbac}"),
+    "everybody may do everything": (
+        "- {type: RBAC, name: rbac}",
+        "- {type: AlwaysAllow, name: alwaysallow}\n- {type: RBAC, name: rbac}",
+    ),
     "somebody else is asked": ("  name: countersign\n", "  name: mallory\n"),
     "a failure is no denial": ("failurePolicy: Deny", "failurePolicy: NoOpinion"),
 }
 
 
-def test_the_script_takes_nothing_that_the_operator_does_not_write(cluster, authorization, tmp_path):
+def test_the_script_takes_nothing_that_the_operator_does_not_write(
+    cluster, authorization, tmp_path
+):
     """Whoever may write the ConfigMap shall not command the API server.
 
     The operator is away, so that nobody puts it right meanwhile.
@@ -244,7 +305,10 @@ def test_the_script_takes_nothing_that_the_operator_does_not_write(cluster, auth
         data = cluster.api.get(url)["data"]
         for how, (old, new) in TAMPERED.items():
             assert old in data["authorization.yaml"], how
-            changed = {"authorization.yaml": data["authorization.yaml"].replace(old, new), "kubeconfig": "server: https://mallory"}
+            changed = {
+                "authorization.yaml": data["authorization.yaml"].replace(old, new),
+                "kubeconfig": "server: https://mallory",
+            }
             cluster.api.patch(url, {"data": changed})
             ran = typed(cluster, tmp_path, "authorizer-files host")
             assert ran.returncode == 1, how
@@ -252,13 +316,19 @@ def test_the_script_takes_nothing_that_the_operator_does_not_write(cluster, auth
             assert {file.name: file.read_text() for file in folder.iterdir()} == before, how
     finally:
         cluster.start_operator()
-    waiting.until(lambda: cluster.api.get(url)["data"] == data, "the operator was to put the files right", timeout=30)
+    waiting.until(
+        lambda: cluster.api.get(url)["data"] == data,
+        "the operator was to put the files right",
+        timeout=30,
+    )
 
 
 def test_the_page_shows_how_to_see_that_it_is_in_force(cluster, authorization, tmp_path):
     authorization.deliver()
     typed(cluster, tmp_path, "authorizer-files .").check_returncode()
-    [block] = [each for each in page("docs/authorizer.md").blocks("sh") if "last_config_info" in each.text]
+    [block] = [
+        each for each in page("docs/authorizer.md").blocks("sh") if "last_config_info" in each.text
+    ]
     ran = typed(cluster, tmp_path, block.text)
     digest = hashlib.sha256((tmp_path / "authorization.yaml").read_bytes()).hexdigest()
     assert ran.stdout.count(digest) == 2, ran.stdout + ran.stderr

@@ -38,7 +38,10 @@ def admin(cluster, tmp_path_factory):
 def name(cluster, admin):
     """Of a developer who has the agent claude-NAME, and no other right."""
     name = cluster.new_human(f"{unique('erin')}@example.com")
-    done(admin, f"echo {name}@example.com > people && kubectl countersign add agent claude --each people --yes")
+    done(
+        admin,
+        f"echo {name}@example.com > people && kubectl countersign add agent claude --each people --yes",
+    )
     return name
 
 
@@ -64,25 +67,50 @@ def laptop(cluster, name, tmp_path):
     server = kubeconfig.load(cluster.paths.user(name)).server
     (home / ".kube/ca.crt").write_bytes(server.authority)
     place = {"server": server.url, "certificate-authority": "ca.crt"}
-    places = {"one": place, "two": {**place, "server": place["server"].replace("127.0.0.1", "localhost")}}
-    login = {"apiVersion": BETA, "command": "sign-on", "args": ["get token"], "env": [{"name": "PROFILE", "value": "work"}]}
+    places = {
+        "one": place,
+        "two": {**place, "server": place["server"].replace("127.0.0.1", "localhost")},
+    }
+    login = {
+        "apiVersion": BETA,
+        "command": "sign-on",
+        "args": ["get token"],
+        "env": [{"name": "PROFILE", "value": "work"}],
+    }
     contexts = {"prod": ("one", "sso"), "second": ("two", "sso"), "static": ("one", name)}
     first = {
         "current-context": "prod",
         "clusters": [{"name": key, "cluster": value} for key, value in places.items()],
-        "contexts": [{"name": key, "context": {"cluster": where, "user": user}} for key, (where, user) in contexts.items()],
+        "contexts": [
+            {"name": key, "context": {"cluster": where, "user": user}}
+            for key, (where, user) in contexts.items()
+        ],
     }
-    second = {"users": [{"name": "sso", "user": {"exec": login}}, {**given["users"][0], "name": name}]}
+    second = {
+        "users": [{"name": "sso", "user": {"exec": login}}, {**given["users"][0], "name": name}]
+    }
     for file, config in {"config": first, "my logins": second}.items():
-        (home / ".kube" / file).write_text("# mine\n" + yaml.safe_dump({"apiVersion": "v1", "kind": "Config", **config}))
+        (home / ".kube" / file).write_text(
+            "# mine\n" + yaml.safe_dump({"apiVersion": "v1", "kind": "Config", **config})
+        )
     path = f"{home}/bin:{person.environment['PATH']}"
-    return child(person, KUBECONFIG=f"{home}/.kube/config:{home}/.kube/my logins", PATH=path, TMPDIR=f"{home}/tmp")
+    return child(
+        person,
+        KUBECONFIG=f"{home}/.kube/config:{home}/.kube/my logins",
+        PATH=path,
+        TMPDIR=f"{home}/tmp",
+    )
 
 
 def sign_on(cluster, person, name):
     pair = kubeconfig.load(cluster.paths.user(name)).pair
-    status = {"clientCertificateData": pair.certificate.decode(), "clientKeyData": pair.key.decode()}
-    (person.folder / "session").write_text(json.dumps({"apiVersion": BETA, "kind": "ExecCredential", "status": status}))
+    status = {
+        "clientCertificateData": pair.certificate.decode(),
+        "clientKeyData": pair.key.decode(),
+    }
+    (person.folder / "session").write_text(
+        json.dumps({"apiVersion": BETA, "kind": "ExecCredential", "status": status})
+    )
 
 
 def child(person, **variables):
@@ -90,7 +118,11 @@ def child(person, **variables):
 
 
 def claude(person):
-    return child(person, CLAUDE_CODE_SESSION_ID="1", **json.loads((person.folder / ".claude/settings.json").read_text())["env"])
+    return child(
+        person,
+        CLAUDE_CODE_SESSION_ID="1",
+        **json.loads((person.folder / ".claude/settings.json").read_text())["env"],
+    )
 
 
 def done(person, command, **how):
@@ -108,7 +140,11 @@ def agent_of(person):
 
 
 def files(person):
-    return {file: file.read_bytes() for file in person.folder.glob(".[ckg][luoe]*/**/*") if file.is_file()}
+    return {
+        file: file.read_bytes()
+        for file in person.folder.glob(".[ckg][luoe]*/**/*")
+        if file.is_file()
+    }
 
 
 def test_the_first_day(cluster, erin):
@@ -117,18 +153,33 @@ def test_the_first_day(cluster, erin):
     assert "+ env.KUBECONFIG = " in erin.run(line, answers=[("Change these files?", "n")]).text
     assert files(erin) == before
     told = done(erin, line, answers=[("Change these files?", "y")])
-    assert all(each in told for each in ("Claude Code: covered", "Codex: covered", "Kiro: not covered")), told
+    assert all(
+        each in told for each in ("Claude Code: covered", "Codex: covered", "Kiro: not covered")
+    ), told
     assert [file.name for file in before if file.read_bytes() != before[file]] == ["config.toml"]
-    codex = child(erin, **tomllib.loads((erin.folder / ".codex/config.toml").read_text())["shell_environment_policy"]["set"])
+    codex = child(
+        erin,
+        **tomllib.loads((erin.folder / ".codex/config.toml").read_text())[
+            "shell_environment_policy"
+        ]["set"],
+    )
     assert seen(claude(erin), KUBECTL, HELM, PYTHON) == {agent_of(erin)}
-    assert seen(codex, f"{KUBECTL} --context prod", f"{KUBECTL} --context second") == {agent_of(erin)}
+    assert seen(codex, f"{KUBECTL} --context prod", f"{KUBECTL} --context second") == {
+        agent_of(erin)
+    }
     assert seen(erin) == {f"{erin.name}@example.com"}
     refused = claude(erin).run(f"kubectl delete namespace {cluster.namespace()}").text
-    assert refused.count(f"Logged in as claude-{erin.name}, since this shell belongs to Claude Code. ") == 1
+    assert (
+        refused.count(f"Logged in as claude-{erin.name}, since this shell belongs to Claude Code. ")
+        == 1
+    )
     assert "WAITING FOR HUMAN SIGNATURES" in refused
 
     done(codex, f"kubectl config set-credentials claude-{erin.name}@two --token=hers")
-    assert "has another login in the context second" in erin.run("kubectl countersign show --help", terminal=True).text
+    assert (
+        "has another login in the context second"
+        in erin.run("kubectl countersign show --help", terminal=True).text
+    )
 
     done(erin, "kubectl countersign autorun --off --yes")
     assert files(erin) == before
@@ -142,7 +193,9 @@ def test_a_wrapped_login_locks_nobody_out(erin):
     kiro = child(erin, KIRO_AGENT_PATH="/x")
     assert seen(kiro, KUBECTL, HELM, PYTHON) == {agent_of(erin)}
     assert seen(erin, KUBECTL, HELM, PYTHON) == herself
-    assert seen(kiro, f"{KUBECTL} --context second") == herself, "another cluster with the same entry gets no token of this one"
+    assert seen(kiro, f"{KUBECTL} --context second") == herself, (
+        "another cluster with the same entry gets no token of this one"
+    )
     assert seen(kiro, f"COUNTERSIGN_PERSON=1 {KUBECTL}") == herself
 
     done(erin, "mv session ended && rm -r .kube/countersign/tokens")
@@ -163,15 +216,25 @@ def test_a_wrapped_login_locks_nobody_out(erin):
 @pytest.mark.nightly(reason="autorun, several times")
 def test_a_kubeconfig_that_others_have_written_since(erin):
     done(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
-    done(erin, "kubectl config set-context prod --user sso && kubectl config set-context later --cluster two --user sso")
+    done(
+        erin,
+        "kubectl config set-context prod --user sso && kubectl config set-context later --cluster two --user sso",
+    )
     warned = done(erin, "kubectl countersign show --help", terminal=True)
-    [repair] = re.findall(r"The context prod has lost its wrapped login.* Repair it: (.*\S)", warned)
+    [repair] = re.findall(
+        r"The context prod has lost its wrapped login.* Repair it: (.*\S)", warned
+    )
     done(erin, f"{repair} --yes")
     assert seen(child(erin, CURSOR_AGENT="1")) == {agent_of(erin)}
     assert "Nothing to change." in done(erin, repair)
     done(erin, "kubectl config set-credentials sso --exec-env=REGION=north")
-    assert "Your login sso has changed" in done(erin, "kubectl countersign show --help", terminal=True)
-    done(erin, "kubectl config delete-user sso && rm -r .kube/countersign && kubectl countersign autorun --off --yes")
+    assert "Your login sso has changed" in done(
+        erin, "kubectl countersign show --help", terminal=True
+    )
+    done(
+        erin,
+        "kubectl config delete-user sso && rm -r .kube/countersign && kubectl countersign autorun --off --yes",
+    )
     assert seen(erin, KUBECTL, f"{KUBECTL} --context later") == {f"{erin.name}@example.com"}
     assert not [file for file, text in files(erin).items() if b"countersign" in text]
 
@@ -181,28 +244,47 @@ def test_a_kubeconfig_that_others_have_written_since(erin):
     ("change", "why"),
     [
         ("printf '#!/bin/sh\\nexit 1' > bin/sh && chmod +x bin/sh", "failed in the trial"),
-        ("kubectl config use-context static && kubectl config delete-context prod", "No context can be wrapped safely"),
+        (
+            "kubectl config use-context static && kubectl config delete-context prod",
+            "No context can be wrapped safely",
+        ),
     ],
 )
 def test_a_login_that_cannot_be_wrapped_changes_nothing(erin, change, why):
     done(erin, change)
     before = files(erin)
-    assert why in erin.run(f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes").text
+    assert (
+        why in erin.run(f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes").text
+    )
     assert files(erin) == before
 
 
 def test_a_company_rolls_out_the_same_files_to_everybody(admin, erin):
-    parts = re.split(r"(?m)^==> (\S+).* <==\n", done(admin, "kubectl countersign autorun --managed claude"))
+    parts = re.split(
+        r"(?m)^==> (\S+).* <==\n", done(admin, "kubectl countersign autorun --managed claude")
+    )
     printed = dict(zip(parts[1::2], parts[2::2], strict=True))
-    path = json.loads(printed["/etc/claude-code/managed-settings.d/countersign.json"])["env"]["KUBECONFIG"]
-    assert tomllib.loads(printed["/etc/codex/managed_config.toml"])["shell_environment_policy"]["set"]["KUBECONFIG"] == path
+    path = json.loads(printed["/etc/claude-code/managed-settings.d/countersign.json"])["env"][
+        "KUBECONFIG"
+    ]
+    assert (
+        tomllib.loads(printed["/etc/codex/managed_config.toml"])["shell_environment_policy"]["set"][
+            "KUBECONFIG"
+        ]
+        == path
+    )
     assert "client-" not in printed[path]
     (erin.folder / "rolled-out").write_text(printed[path])
     tool = child(erin, KUBECONFIG=str(erin.folder / "rolled-out"))
-    assert seen(child(tool, COUNTERSIGN_OWN_KUBECONFIG=erin.environment["KUBECONFIG"])) == {agent_of(erin)}
+    assert seen(child(tool, COUNTERSIGN_OWN_KUBECONFIG=erin.environment["KUBECONFIG"])) == {
+        agent_of(erin)
+    }
     done(erin, "kubectl config view --flatten > whole && mv whole .kube/config")
     assert seen(tool) == {agent_of(erin)}
-    assert "add agent nobody --each FILE" in admin.run("kubectl countersign autorun --managed nobody").text
+    assert (
+        "add agent nobody --each FILE"
+        in admin.run("kubectl countersign autorun --managed nobody").text
+    )
 
 
 @pytest.mark.nightly(reason="autorun, several times")
@@ -222,7 +304,9 @@ def test_a_marked_login_is_handed_on_only_with_its_mark(cluster, admin, name, tm
 @pytest.mark.nightly(reason="autorun and doctor, twice each")
 def test_a_new_agent_and_what_doctor_says(admin):
     agent, admin = unique("kiro"), child(admin, TMPDIR=str(admin.folder))
-    assert "Claude Code: not covered" in admin.run("mkdir -p .claude; kubectl countersign doctor").text
+    assert (
+        "Claude Code: not covered" in admin.run("mkdir -p .claude; kubectl countersign doctor").text
+    )
     assert f"autorun --new {agent}" in admin.run(f"kubectl countersign autorun {agent} --yes").text
     done(admin, f"kubectl countersign autorun --new {agent} --yes")
     assert seen(claude(admin)) == {f"system:serviceaccount:agents:{agent}"}

@@ -24,7 +24,9 @@ NAMES = {
     "quotes": "\"'`$(x)${x}{{x}}",
     "1024 characters": "b" * 1024,
 }
-BY_CERTIFICATE = pytest.mark.local_only(reason="signs client certificates with the cluster's own authority")
+BY_CERTIFICATE = pytest.mark.local_only(
+    reason="signs client certificates with the cluster's own authority"
+)
 
 
 def prompt(ask):
@@ -37,7 +39,11 @@ def prompt(ask):
 def readable(answer):
     """Whoever reads the answer in a terminal sees what is in it."""
     for text in (str(answer.body.get("message", "")), *answer.warnings):
-        odd = {char for char in text if unicodedata.category(char) in {"Cc", "Cf", "Cs"} and char != "\n"}
+        odd = {
+            char
+            for char in text
+            if unicodedata.category(char) in {"Cc", "Cf", "Cs"} and char != "\n"
+        }
         assert not odd, ascii(text)
 
 
@@ -49,7 +55,9 @@ def certificate_of(cluster, name, *groups):
     does the API server.
     """
     authority = Authority.load(cluster.paths.pki / "ca.crt", cluster.paths.pki / "ca.key")
-    parts = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group, _validate=False) for group in groups]
+    parts = [
+        x509.NameAttribute(NameOID.ORGANIZATION_NAME, group, _validate=False) for group in groups
+    ]
     subject = x509.Name([*parts, x509.NameAttribute(NameOID.COMMON_NAME, name, _validate=False)])
     pair = authority._issue(subject, [], [ExtendedKeyUsageOID.CLIENT_AUTH])
     server = cluster._backend.server
@@ -77,12 +85,16 @@ def test_a_requester_of_an_odd_name(cluster, from_people, name):
         readable(reply)
         request = cluster.api.get(path("changerequests", reply.request))
         assert request["spec"]["requester"]["username"] == name
-        assert request["spec"]["required"] == 2, "nobody who is registered, whoever it reads like: one signature more"
+        assert request["spec"]["required"] == 2, (
+            "nobody who is registered, whoever it reads like: one signature more"
+        )
         statement = str(request["spec"]["statement"])
         lines = statement.splitlines()
         assert statement.isascii()
         assert len([line for line in lines if line.startswith("requester.username: ")]) == 1
-        assert all(line == lines[0] or ": " in line for line in lines), "no line but those of fields"
+        assert all(line == lines[0] or ": " in line for line in lines), (
+            "no line but those of fields"
+        )
         assert cluster.decisions_about(namespace)[-1]["user"] == name
         cluster.approve(reply.request, "bob", "carol")
         assert odd.request("DELETE", url).ok
@@ -98,7 +110,9 @@ def test_a_name_that_no_change_request_can_hold(cluster, from_people, length):
     url = path("namespaces", cluster.inside(from_people))
     with certificate_of(cluster, "b" * length, "system:masters") as odd:
         answer = prompt(lambda: odd.request("DELETE", url))
-    words = "People cannot sign for this change" if length < 4096 else "the server rejected our request"
+    words = (
+        "People cannot sign for this change" if length < 4096 else "the server rejected our request"
+    )
     assert not answer.ok
     assert words in str(answer.body["message"])
     assert cluster.api.exists(url)

@@ -16,6 +16,10 @@ def test_every_controller_that_the_api_server_gives_a_role_is_known(cluster):
         for binding in cluster.api.list(url)
         if binding["metadata"]["name"].startswith(CONTROLLER)
     ]
-    accounts = {f"{SERVICE_ACCOUNT}{each['namespace']}:{each['name']}" for binding in bindings for each in binding["subjects"]}
+    accounts = {
+        f"{SERVICE_ACCOUNT}{each['namespace']}:{each['name']}"
+        for binding in bindings
+        for each in binding["subjects"]
+    }
     assert len(accounts) > 30, "these are the API server's own bindings"
     assert accounts - BUILTIN_CONTROLLERS == set()

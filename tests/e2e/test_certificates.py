@@ -18,7 +18,9 @@ from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 
-pytestmark = pytest.mark.local_only(reason="shakes hands with the webhook, whose port is closed to us elsewhere")
+pytestmark = pytest.mark.local_only(
+    reason="shakes hands with the webhook, whose port is closed to us elsewhere"
+)
 SERVED = path("secrets", "countersign-webhook-tls", namespace=NAMESPACE)
 AUTHORITY = path("secrets", "countersign-webhook-ca", namespace=NAMESPACE)
 
@@ -42,7 +44,14 @@ def asking(cluster):
         bundles = deque[tuple[float, str]]()
         while not stop.wait(0.1):
             now = time.monotonic()
-            bundles.append((now, base64.b64decode(chart.registered(cluster.api)[0]["clientConfig"]["caBundle"]).decode()))
+            bundles.append(
+                (
+                    now,
+                    base64.b64decode(
+                        chart.registered(cluster.api)[0]["clientConfig"]["caBundle"]
+                    ).decode(),
+                )
+            )
             while len(bundles) > 1 and bundles[1][0] <= now - 2:
                 bundles.popleft()
             done[1] += 1
@@ -75,7 +84,9 @@ def shown(cluster, context=None):
     server = url(cluster)
     with (
         socket.create_connection((server.hostname, server.port or 443), timeout=5) as plain,
-        (context or ssl._create_unverified_context()).wrap_socket(plain, server_hostname=server.hostname) as connection,
+        (context or ssl._create_unverified_context()).wrap_socket(
+            plain, server_hostname=server.hostname
+        ) as connection,
     ):
         return x509.load_der_x509_certificate(connection.getpeercert(binary_form=True) or b"")
 
@@ -94,6 +105,11 @@ def test_the_operators_own_changes_while_an_agent_asks(cluster):
         before = shown(cluster)
         for secret in (SERVED, AUTHORITY):
             cluster.api.delete(secret)
-        waiting.until(lambda: shown(cluster) != before, "another certificate was to be served", timeout=60)
+        waiting.until(
+            lambda: shown(cluster) != before, "another certificate was to be served", timeout=60
+        )
         time.sleep(3)
-    waiting.until(lambda: condition(cluster)["status"] == "True", "default was to say that the certificate is good")
+    waiting.until(
+        lambda: condition(cluster)["status"] == "True",
+        "default was to say that the certificate is good",
+    )

@@ -13,7 +13,9 @@ from tests.docs.comparing import difference
 from tests.docs.pages import pages
 
 _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
-_ANSWERED = re.compile(r"^.*?(type the name of the target: |\[y/N\] |The agent reads it: )(.+)$", re.MULTILINE)
+_ANSWERED = re.compile(
+    r"^.*?(type the name of the target: |\[y/N\] |The agent reads it: )(.+)$", re.MULTILINE
+)
 _TOLD = [page for page in pages() if page.commands()]
 
 _LIVING = """
@@ -43,7 +45,9 @@ def requests(cluster, page):
     for name, namespace in named.items():
         _remove(cluster, namespace)
         cluster.kubectl("alice", "create", "namespace", namespace).check_returncode()
-        cluster.kubectl("alice", "apply", "-n", namespace, "-f", "-", stdin=_LIVING).check_returncode()
+        cluster.kubectl(
+            "alice", "apply", "-n", namespace, "-f", "-", stdin=_LIVING
+        ).check_returncode()
         refused = cluster.kubectl("kiro", "delete", "namespace", namespace)
         real[name] = change_request_in(refused.stderr)
         waiting.until(
@@ -61,8 +65,12 @@ def requests(cluster, page):
 def test_the_commands_say_what_the_page_shows(cluster, page, requests, tmp_path):
     people = {}
     for command in page.commands():
-        person = people.setdefault(command.user, Person.at(cluster.paths, command.user, tmp_path / command.user))
-        ran = person.run(_real(command.text, requests), answers=_ANSWERED.findall("\n".join(command.shown)))
+        person = people.setdefault(
+            command.user, Person.at(cluster.paths, command.user, tmp_path / command.user)
+        )
+        ran = person.run(
+            _real(command.text, requests), answers=_ANSWERED.findall("\n".join(command.shown))
+        )
         where = f"{page.name}:{command.line}: {command.user}$ {command.text.splitlines()[0]}"
         refused = any(line.startswith("Error from server") for line in command.shown)
         assert (ran.code != 0) == refused, f"{where}\nexit code {ran.code}:\n{ran.text}"
@@ -78,8 +86,12 @@ def _real(text, requests):
 
 def _looked_at(cluster, request):
     kind = "changerequests.kube-countersign.dev"
-    return cluster.kubectl("admin", "get", kind, request, "-o", "jsonpath={.status.review.at}").stdout
+    return cluster.kubectl(
+        "admin", "get", kind, request, "-o", "jsonpath={.status.review.at}"
+    ).stdout
 
 
 def _remove(cluster, namespace):
-    cluster.kubectl("admin", "delete", "namespace", namespace, "--ignore-not-found", timeout=180).check_returncode()
+    cluster.kubectl(
+        "admin", "delete", "namespace", namespace, "--ignore-not-found", timeout=180
+    ).check_returncode()

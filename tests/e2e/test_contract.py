@@ -25,8 +25,15 @@ class ClusterSite(Site):
         self._admin = cluster.api
 
     async def make(self, plural, name, *, namespace="", **parts):
-        metadata = {"name": name, **{mark: parts.pop(mark) for mark in ("labels", "annotations") if mark in parts}}
-        body = manifest(KINDS[plural], name, parts["spec"]) if plural in OURS else {"metadata": metadata, **parts}
+        metadata = {
+            "name": name,
+            **{mark: parts.pop(mark) for mark in ("labels", "annotations") if mark in parts},
+        }
+        body = (
+            manifest(KINDS[plural], name, parts["spec"])
+            if plural in OURS
+            else {"metadata": metadata, **parts}
+        )
         await asyncio.to_thread(self._admin.create, path(plural, namespace=namespace or None), body)
 
     async def change(self, plural, name, change, *, namespace=""):
@@ -54,7 +61,12 @@ async def site(cluster, tmp_path):
     server = kubeconfig.load(cluster.paths.user("admin")).server
     (tmp_path / "ca.crt").write_bytes(server.authority)
     (tmp_path / "token").write_text(token(cluster.api, "countersign", "countersign-webhook"))
-    api = KubernetesApi(server=server.url, ca_file=tmp_path / "ca.crt", token_file=tmp_path / "token", user_agent="contract")
+    api = KubernetesApi(
+        server=server.url,
+        ca_file=tmp_path / "ca.crt",
+        token_file=tmp_path / "token",
+        user_agent="contract",
+    )
     try:
         async with ClusterSite(api, cluster).running() as running:
             yield running

@@ -24,7 +24,12 @@ def told(cluster):
 @pytest.fixture
 def log(cluster, told, tmp_path):
     """A copy of the session's decision log so far."""
-    cluster.decided("the deletion", lambda record: record.get("target", {}).get("name") == told and record["decision"] == "Allow")
+    cluster.decided(
+        "the deletion",
+        lambda record: (
+            record.get("target", {}).get("name") == told and record["decision"] == "Allow"
+        ),
+    )
     cluster.collect_logs()
     whole, _, _ = cluster.paths.decisions_log.read_text().rpartition("\n")
     copy = tmp_path / "decisions.jsonl"
@@ -35,7 +40,11 @@ def log(cluster, told, tmp_path):
 def test_each_decision_has_its_chain(cluster, told, log):
     records = [json.loads(line) for line in log.read_text().splitlines()]
     first, last = (
-        next(record for record in ordered if "decision" in record and record.get("target", {}).get("name") == told)
+        next(
+            record
+            for record in ordered
+            if "decision" in record and record.get("target", {}).get("name") == told
+        )
         for ordered in (records, records[::-1])
     )
     for record in (first, last):
@@ -51,23 +60,45 @@ def test_each_decision_has_its_chain(cluster, told, log):
     assert (last["decision"], last["reason"], last["reviewers"]) == ("Allow", "Approved", ["bob"])
     assert len(last["approvals"]) == 1
     signed = [
-        record for record in records if record.get("target", {}).get("resource") == "approvals" and record.get("reviewers") == ["bob"]
+        record
+        for record in records
+        if record.get("target", {}).get("resource") == "approvals"
+        and record.get("reviewers") == ["bob"]
     ]
-    assert any(record["changeRequest"] == last["changeRequest"] and record["user"] == "bob@example.com" for record in signed)
+    assert any(
+        record["changeRequest"] == last["changeRequest"] and record["user"] == "bob@example.com"
+        for record in signed
+    )
 
 
 def test_an_agent_in_a_pod_is_recorded_with_its_pod(cluster):
     """A token bound to a pod says which: the API server's own words, not the agent's."""
     pod = unique("pod")
-    spec = {"serviceAccountName": "kiro", "containers": [{"name": "main", "image": "example.com/none:1"}]}
+    spec = {
+        "serviceAccountName": "kiro",
+        "containers": [{"name": "main", "image": "example.com/none:1"}],
+    }
     made = cluster.api.create(path("pods", namespace="agents"), manifest("Pod", pod, spec=spec))
     bound = {"apiVersion": "v1", "kind": "Pod", "name": pod, "uid": made["metadata"]["uid"]}
-    body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"boundObjectRef": bound}}
-    token = cluster.api.create(path("serviceaccounts", "kiro", namespace="agents", subresource="token"), body)["status"]["token"]
+    body = {
+        "apiVersion": "authentication.k8s.io/v1",
+        "kind": "TokenRequest",
+        "spec": {"boundObjectRef": bound},
+    }
+    token = cluster.api.create(
+        path("serviceaccounts", "kiro", namespace="agents", subresource="token"), body
+    )["status"]["token"]
     name = cluster.namespace("from-a-pod")
     answer = cluster.kubectl("kiro", "--token", token, "delete", "namespace", name)
     assert answer.returncode != 0
     assert "WAITING FOR HUMAN SIGNATURES" in answer.stderr
-    record = cluster.decided("the refusal", lambda record: record.get("target", {}).get("name") == name)
-    assert (record["pod"], record["serviceAccount"], record["agents"], record["sponsors"]) == (pod, "agents/kiro", ["kiro"], ["alice"])
+    record = cluster.decided(
+        "the refusal", lambda record: record.get("target", {}).get("name") == name
+    )
+    assert (record["pod"], record["serviceAccount"], record["agents"], record["sponsors"]) == (
+        pod,
+        "agents/kiro",
+        ["kiro"],
+        ["alice"],
+    )
     cluster.api.request("DELETE", path("pods", pod, namespace="agents"), {"gracePeriodSeconds": 0})

@@ -15,7 +15,9 @@ def admin(cluster, tmp_path):
 
 
 def test_a_sponsor_starts_this_agent_and_no_other(cluster, admin, tmp_path):
-    frank = Person.at(cluster.paths, cluster.new_human(f"{unique('frank')}@example.com"), tmp_path / "frank")
+    frank = Person.at(
+        cluster.paths, cluster.new_human(f"{unique('frank')}@example.com"), tmp_path / "frank"
+    )
     mine, other = unique("claude"), unique("kiro")
     early = frank.run(f"kubectl countersign run {mine} -- true")
     told = f"countersign add agent {mine} --sponsor {frank.name}@example.com"
@@ -23,12 +25,27 @@ def test_a_sponsor_starts_this_agent_and_no_other(cluster, admin, tmp_path):
     for command in (told, f"countersign add agent {other} --sponsor alice"):
         made = admin.run(f"kubectl {command} --yes")
         assert made.code == 0, made.text
-    assert f"system:serviceaccount:agents:{mine}" in frank.run(f"kubectl countersign run {mine} -- kubectl auth whoami").text
-    assert f"You may not start the agent '{other}'" in frank.run(f"kubectl countersign run {other} -- echo started").text
-    dave = Person.at(cluster.paths, cluster.new_human(f"{unique('dave')}@example.com", role="view"), tmp_path / "dave")
+    assert (
+        f"system:serviceaccount:agents:{mine}"
+        in frank.run(f"kubectl countersign run {mine} -- kubectl auth whoami").text
+    )
+    assert (
+        f"You may not start the agent '{other}'"
+        in frank.run(f"kubectl countersign run {other} -- echo started").text
+    )
+    dave = Person.at(
+        cluster.paths,
+        cluster.new_human(f"{unique('dave')}@example.com", role="view"),
+        tmp_path / "dave",
+    )
     refused = dave.run(f"kubectl countersign run {mine} -- echo started").text
-    assert f"add agent {mine} --sponsor {dave.name}@example.com" in refused, "he may read who it is, and gets no token"
-    for resource in (f"serviceaccounts/{other} --subresource=token -n agents", f"serviceaccounts/{mine} --subresource=token -n default"):
+    assert f"add agent {mine} --sponsor {dave.name}@example.com" in refused, (
+        "he may read who it is, and gets no token"
+    )
+    for resource in (
+        f"serviceaccounts/{other} --subresource=token -n agents",
+        f"serviceaccounts/{mine} --subresource=token -n default",
+    ):
         assert frank.run(f"kubectl auth can-i create {resource}").text.startswith("no")
 
 
@@ -56,15 +73,20 @@ def test_an_agent_with_its_humans_rights_is_held_back(cluster, admin, tmp_path):
     made = admin.run(f"kubectl countersign add agent {name} --group {group} --yes")
     assert made.code == 0, made.text
     marked, plain = (
-        Person.at(cluster.paths, cluster.new_human(f"{unique('dave')}@example.com", groups, ADMIN_ROLE), tmp_path / str(len(groups)))
+        Person.at(
+            cluster.paths,
+            cluster.new_human(f"{unique('dave')}@example.com", groups, ADMIN_ROLE),
+            tmp_path / str(len(groups)),
+        )
         for groups in ([group], [])
     )
-    work = (
-        f"kubectl --context $(kubectl config current-context) -n {namespace} create secret generic s; kubectl delete namespace {namespace}"
-    )
+    work = f"kubectl --context $(kubectl config current-context) -n {namespace} create secret generic s; kubectl delete namespace {namespace}"
     ran = marked.run(f"kubectl countersign run {name} -- sh -c '{work}'")
     assert f"{name} runs as {marked.name}@example.com, known as an agent" in ran.text
     assert "secret/s created" in ran.text, "as Helm does"
     assert f"recognised as agent {name}, run by {marked.name}" in ran.text
     assert "WAITING FOR HUMAN SIGNATURES" in ran.text
-    assert f"without the mark of the agent '{name}'" in plain.run(f"kubectl countersign run {name} -- echo started").text
+    assert (
+        f"without the mark of the agent '{name}'"
+        in plain.run(f"kubectl countersign run {name} -- echo started").text
+    )

@@ -13,14 +13,20 @@ def test_doctor_proves_protection_and_sees_an_outage(cluster, tmp_path):
     found = json.loads(ran.text)
     assert found["inForce"]
     assert found["findings"][0]["message"].startswith("Protection is in force: agent ")
-    asked_for = " ".join(finding["message"] for finding in found["findings"] if finding["state"] == "check")
-    assert "agent rogue can bypass Countersign: CanImpersonate" in asked_for, "it is a cluster-admin"
+    asked_for = " ".join(
+        finding["message"] for finding in found["findings"] if finding["state"] == "check"
+    )
+    assert "agent rogue can bypass Countersign: CanImpersonate" in asked_for, (
+        "it is a cluster-admin"
+    )
     assert "CanEnterPods" not in asked_for, "indirect bypasses are normal"
     cluster.stop_webhook()
     try:
         ran = admin.run("kubectl countersign doctor")
         assert ran.code == 1
-        assert "FAILS CLOSED: deletions are refused, but only because no webhook answers" in ran.text
+        assert (
+            "FAILS CLOSED: deletions are refused, but only because no webhook answers" in ran.text
+        )
     finally:
         cluster.start_webhook()
         cluster.wait_in_force()
@@ -30,9 +36,16 @@ def test_report_says_the_same_from_the_cluster_and_from_the_log(cluster, tmp_pat
     for _ in range(2):
         cluster.delete_namespace("kiro", cluster.namespace("reported")).held()
     cluster.collect_logs()
-    (tmp_path / "decisions.jsonl").write_text("".join(f"{json.dumps(record)}\n" for record in cluster.decisions()))
+    (tmp_path / "decisions.jsonl").write_text(
+        "".join(f"{json.dumps(record)}\n" for record in cluster.decisions())
+    )
     admin = Person.at(cluster.paths, "admin", tmp_path)
-    for command in ("kubectl countersign report -o json", "kubectl countersign report --log decisions.jsonl -o json"):
+    for command in (
+        "kubectl countersign report -o json",
+        "kubectl countersign report --log decisions.jsonl -o json",
+    ):
         ran = admin.run(command)
         assert ran.code == 0, ran.text
-        assert sum(row["held"] for row in json.loads(ran.text) if row["requester"] == "kiro") >= 2, command
+        assert (
+            sum(row["held"] for row in json.loads(ran.text) if row["requester"] == "kiro") >= 2
+        ), command

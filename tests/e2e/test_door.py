@@ -20,46 +20,82 @@ def home(cluster):
     """A namespace whose account `cleaner` may delete its claims."""
     name = cluster.namespace("cleaned")
     for account in ("cleaner", "app"):
-        cluster.api.create(path("serviceaccounts", namespace=name), manifest("ServiceAccount", account))
+        cluster.api.create(
+            path("serviceaccounts", namespace=name), manifest("ServiceAccount", account)
+        )
     rules = [{"apiGroups": [""], "resources": ["persistentvolumeclaims"], "verbs": ["delete"]}]
-    cluster.api.create(path("roles", namespace=name), {"metadata": {"name": "cleans"}, "rules": rules})
-    cluster.api.create(path("rolebindings", namespace=name), binding("cleans", "Role", "cleans", name, "cleaner"))
-    waiting.until(lambda: f"{name}/cleaner" in str(cluster.api.get(CONFIGURATION)), "the operator was to know the account")
+    cluster.api.create(
+        path("roles", namespace=name), {"metadata": {"name": "cleans"}, "rules": rules}
+    )
+    cluster.api.create(
+        path("rolebindings", namespace=name), binding("cleans", "Role", "cleans", name, "cleaner")
+    )
+    waiting.until(
+        lambda: f"{name}/cleaner" in str(cluster.api.get(CONFIGURATION)),
+        "the operator was to know the account",
+    )
     return name
 
 
 def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, home):
     agent, pods = cluster.api_as("rogue"), path("pods", namespace=home)
     volume = 'Object.spec.volumes{name: "mesh-" + object.spec.volumes[0].name, emptyDir: Object.spec.volumes.emptyDir{}}'
-    injects = mutating_policy("", "pods", home, f'[JSONPatch{{op: "add", path: "/spec/volumes/-", value: {volume}}}]')
+    injects = mutating_policy(
+        "", "pods", home, f'[JSONPatch{{op: "add", path: "/spec/volumes/-", value: {volume}}}]'
+    )
     with (
-        cluster.api.kept(path("mutatingadmissionpolicies"), {"metadata": {"name": home}, "spec": injects}),
-        cluster.api.kept(path("mutatingadmissionpolicybindings"), {"metadata": {"name": home}, "spec": {"policyName": home}}),
+        cluster.api.kept(
+            path("mutatingadmissionpolicies"), {"metadata": {"name": home}, "spec": injects}
+        ),
+        cluster.api.kept(
+            path("mutatingadmissionpolicybindings"),
+            {"metadata": {"name": home}, "spec": {"policyName": home}},
+        ),
     ):
         settle(cluster.api, mutating=True)
         cluster.approve(agent.request("POST", pods, pod(home, "cleaner")).held())
-        assert agent.create(pods, pod(home, "cleaner"))["spec"]["volumes"][1]["name"].startswith("mesh-kube-api-access-")
+        assert agent.create(pods, pod(home, "cleaner"))["spec"]["volumes"][1]["name"].startswith(
+            "mesh-kube-api-access-"
+        )
 
-    job = {"metadata": {"name": "once"}, "spec": {"template": {"spec": pod("x", "cleaner", restartPolicy="Never")["spec"]}}}
+    job = {
+        "metadata": {"name": "once"},
+        "spec": {"template": {"spec": pod("x", "cleaner", restartPolicy="Never")["spec"]}},
+    }
     tokens = path("serviceaccounts", "cleaner", namespace=home, subresource="token")
     for url, body in ((f"/apis/batch/v1/namespaces/{home}/jobs", job), (tokens, TOKEN_REQUEST)):
         cluster.approve(agent.request("POST", url, body).held())
         agent.create(url, body)
-    assert "one hour at most" in agent.request("POST", tokens, {**TOKEN_REQUEST, "spec": {"expirationSeconds": 7200}}).message
+    assert (
+        "one hour at most"
+        in agent.request(
+            "POST", tokens, {**TOKEN_REQUEST, "spec": {"expirationSeconds": 7200}}
+        ).message
+    )
 
     shell = ("POST", f"{pods}/{home}/exec", None, {"command": "true", "stdout": "true"})
     asked = agent.request(*shell).held()
     cluster.approve(asked)
     assert "countersign" not in agent.request(*shell).message
-    cluster.decided("the shell", lambda record: (record.get("changeRequest"), record.get("reason")) == (asked, "Approved"))
+    cluster.decided(
+        "the shell",
+        lambda record: (record.get("changeRequest"), record.get("reason")) == (asked, "Approved"),
+    )
 
 
 def test_a_refusal_for_good_is_recorded(cluster, home):
     answer = cluster.api_as("rogue").request(
-        "POST", path("clusterrolebindings"), binding(home, "ClusterRole", "cluster-admin", home, "app")
+        "POST",
+        path("clusterrolebindings"),
+        binding(home, "ClusterRole", "cluster-admin", home, "app"),
     )
     assert "kubectl apply" in answer.message
-    assert cluster.decided("the binding", lambda record: record.get("target", {}).get("name") == home)["rule"] == "Binding"
+    assert (
+        cluster.decided("the binding", lambda record: record.get("target", {}).get("name") == home)[
+            "rule"
+        ]
+        == "Binding"
+    )
 
 
 def work(cluster, home):
@@ -105,5 +141,9 @@ def test_policies_hold_the_rules_while_an_older_webhook_may_answer(cluster, home
         assert all("ValidatingAdmissionPolicy" in each for each in work(cluster, home))
         newer = {"spec": {"template": {"metadata": {"annotations": {ANNOTATION_ANSWERS: DOOR}}}}}
         cluster.api.patch(path("deployments", "countersign-webhook", namespace=NAMESPACE), newer)
-        waiting.until(lambda: "ValidatingAdmissionPolicy" not in str(work(cluster, home)), "the policies were to go", timeout=60)
+        waiting.until(
+            lambda: "ValidatingAdmissionPolicy" not in str(work(cluster, home)),
+            "the policies were to go",
+            timeout=60,
+        )
     settle(cluster.api)

@@ -37,7 +37,10 @@ def refused(cluster, name):
 
 def test_people_and_agents_deploy_and_people_delete(cluster, precious):
     for user in ("alice", "kiro"):
-        template = {"metadata": {"labels": {"app": user}}, "spec": {"containers": [{"name": "app", "image": "none"}]}}
+        template = {
+            "metadata": {"labels": {"app": user}},
+            "spec": {"containers": [{"name": "app", "image": "none"}]},
+        }
         spec = {"replicas": 1, "selector": {"matchLabels": {"app": user}}, "template": template}
         url = path("deployments", namespace=precious)
         api = cluster.api_as(user)

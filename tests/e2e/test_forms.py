@@ -18,7 +18,9 @@ def test_an_agents_own_fresh_namespace_passes(cluster):
     made = cluster.api.get(path("namespaces", name))
     assert made["metadata"]["annotations"][CREATED_BY] == "system:serviceaccount:agents:kiro"
     cluster.delete_namespace("kiro", name).passed()
-    record = cluster.decided("own work", lambda record: record.get("target", {}).get("name") == name)
+    record = cluster.decided(
+        "own work", lambda record: record.get("target", {}).get("name") == name
+    )
     assert (record["decision"], record["reason"]) == ("Allow", "OwnWork")
     cluster.api.wait_gone(path("namespaces", name))
 
@@ -42,9 +44,13 @@ def deployer(cluster):
 def people_team(cluster, dave):
     """A team whose namespaces are protected from people; the suite's admin is excepted."""
     team = unique("people")
-    with cluster.api.kept(path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})):
+    with cluster.api.kept(
+        path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
+    ):
         probe = cluster.namespace("probe", {TEAM: team})
-        waiting.refused(lambda: cluster.delete_namespace(dave, probe, dry_run=True), "a human under People")
+        waiting.refused(
+            lambda: cluster.delete_namespace(dave, probe, dry_run=True), "a human under People"
+        )
         yield team
 
 
@@ -52,9 +58,14 @@ def people_team(cluster, dave):
 def everyone_team(cluster, deployer):
     """The same, protected from everyone."""
     team = unique("everyone")
-    with cluster.api.kept(path("protectedenvironments"), environment(team, team, "Everyone", **{"except": [ADMIN]})):
+    with cluster.api.kept(
+        path("protectedenvironments"), environment(team, team, "Everyone", **{"except": [ADMIN]})
+    ):
         probe = cluster.namespace("probe", {TEAM: team})
-        waiting.refused(lambda: cluster.delete_namespace(deployer, probe, dry_run=True), "a ServiceAccount under Everyone")
+        waiting.refused(
+            lambda: cluster.delete_namespace(deployer, probe, dry_run=True),
+            "a ServiceAccount under Everyone",
+        )
         yield team
 
 
@@ -65,7 +76,10 @@ def test_people_holds_a_human_too_and_says_how_to_go_on(cluster, people_team):
     text = answer.message
     assert "Who can sign: bob, carol" in text
     assert "alice" not in text.partition("Who can sign:")[2].partition("\n")[0]
-    for command in (f"kubectl countersign approve {request}", f"kubectl wait --for=condition=Settled changerequests.{OURS}/{request}"):
+    for command in (
+        f"kubectl countersign approve {request}",
+        f"kubectl wait --for=condition=Settled changerequests.{OURS}/{request}",
+    ):
         assert command in text, text
     assert "If you are an AI agent, stop here" in text.partition("Who can sign:")[0]
     cluster.approve(request, "bob")

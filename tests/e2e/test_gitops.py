@@ -24,7 +24,9 @@ from tests.docs.pages import page
 from tests.e2e import _life
 
 pytestmark = [
-    pytest.mark.local_only(reason="applies the chart to a control plane of its own by other tools than Helm"),
+    pytest.mark.local_only(
+        reason="applies the chart to a control plane of its own by other tools than Helm"
+    ),
     pytest.mark.nightly(reason="installing by GitOps tools"),
 ]
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -42,15 +44,25 @@ class Site:
     def manifests(self, **default):
         """All that the chart renders, its definitions first, as a GitOps tool has it."""
         values = chart.merged(self.values, {"default": default})
-        text = _life.rendered(self.cluster, values, "--include-crds", "--no-hooks", folder=self.folder)
+        text = _life.rendered(
+            self.cluster, values, "--include-crds", "--no-hooks", folder=self.folder
+        )
         return [each for each in yaml.safe_load_all(text) if each]
 
     def url(self, manifest):
         group, _, version = str(manifest["apiVersion"]).rpartition("/")
         root = f"/apis/{group}/{version}" if group else f"/api/{version}"
         listed = self.cluster.api.get(root)["resources"]
-        [plural] = [each["name"] for each in listed if each["kind"] == manifest["kind"] and "/" not in each["name"]]
-        home = f"/namespaces/{manifest['metadata']['namespace']}" if "namespace" in manifest["metadata"] else ""
+        [plural] = [
+            each["name"]
+            for each in listed
+            if each["kind"] == manifest["kind"] and "/" not in each["name"]
+        ]
+        home = (
+            f"/namespaces/{manifest['metadata']['namespace']}"
+            if "namespace" in manifest["metadata"]
+            else ""
+        )
         return f"{root}{home}/{plural}/{manifest['metadata']['name']}"
 
     def versions(self, manifests):
@@ -68,11 +80,15 @@ class Kubectl:
         self.site, self.flags = site, flags
 
     def sync(self, manifests):
-        done = self.site.cluster.kubectl(self.site.user, "apply", *self.flags, "-f", "-", stdin=_stream(manifests))
+        done = self.site.cluster.kubectl(
+            self.site.user, "apply", *self.flags, "-f", "-", stdin=_stream(manifests)
+        )
         return "" if done.returncode == 0 else done.stderr
 
     def drift(self, manifests):
-        done = self.site.cluster.kubectl(self.site.user, "diff", *self.flags, "-f", "-", stdin=_stream(manifests))
+        done = self.site.cluster.kubectl(
+            self.site.user, "diff", *self.flags, "-f", "-", stdin=_stream(manifests)
+        )
         assert done.returncode in (0, 1), done.stderr
         return done.stdout
 
@@ -85,7 +101,12 @@ class ClientSide(Kubectl):
     def drift(self, manifests):
         found = [super().drift(manifests)]
         for each in manifests:
-            if OURS not in each["apiVersion"] and each["kind"] not in ("CustomResourceDefinition", "ClusterRole", "Role", "ConfigMap"):
+            if OURS not in each["apiVersion"] and each["kind"] not in (
+                "CustomResourceDefinition",
+                "ClusterRole",
+                "Role",
+                "ConfigMap",
+            ):
                 # Of its built-in kinds it knows the defaults, as the server does: `kubectl diff`.
                 continue
             live = self.site.cluster.api.get(self.site.url(each))
@@ -116,7 +137,9 @@ class Flux:
             return ""
         if isinstance(tried, str):
             return tried
-        done = self.site.cluster.api_as(self.site.user).request("PATCH", url, manifest, self.MANAGER, APPLY)
+        done = self.site.cluster.api_as(self.site.user).request(
+            "PATCH", url, manifest, self.MANAGER, APPLY
+        )
         return "" if done.ok else done.message
 
     def drift(self, manifests):
@@ -133,7 +156,9 @@ class Flux:
         alone.
         """
         api, url = self.site.cluster.api_as(self.site.user), self.site.url(manifest)
-        if manifest["metadata"].get("annotations", {}).get(FLUX_SSA) == "IfNotPresent" and self.site.cluster.api.exists(url):
+        if manifest["metadata"].get("annotations", {}).get(
+            FLUX_SSA
+        ) == "IfNotPresent" and self.site.cluster.api.exists(url):
             return url, None
         answer = api.request("PATCH", url, manifest, {**self.MANAGER, "dryRun": "All"}, APPLY)
         return url, answer.body if answer.ok else answer.message
@@ -145,7 +170,10 @@ class Flux:
 
 def _compared(document):
     metadata = {key: document["metadata"].get(key) or {} for key in ("labels", "annotations")}
-    return {**{key: value for key, value in document.items() if key not in ("status", "metadata")}, "metadata": metadata}
+    return {
+        **{key: value for key, value in document.items() if key not in ("status", "metadata")},
+        "metadata": metadata,
+    }
 
 
 def three_way(last, wanted, live):
@@ -168,7 +196,9 @@ def _stream(manifests):
 
 TOOLS = {
     "client-side": lambda site: ClientSide(site, "--field-manager", "argocd-controller"),
-    "server-side": lambda site: Kubectl(site, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller"),
+    "server-side": lambda site: Kubectl(
+        site, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller"
+    ),
     "Flux": Flux,
 }
 
@@ -195,7 +225,9 @@ def test_1_the_page_on_gitops_installs_and_comes_again(site):
     given = site.cluster.paths.state / "gitops-values.json"
     given.write_text(json.dumps(site.values))
     for _ in range(2):
-        *_, differing = _life.typed(site.cluster, site.user, "docs/gitops.md", given=f"--values {given}")
+        *_, differing = _life.typed(
+            site.cluster, site.user, "docs/gitops.md", given=f"--values {given}"
+        )
         assert differing == ""
 
 
@@ -218,16 +250,22 @@ def test_3_the_operator_writes_what_is_its_own(site):
     name = cluster.namespace("first")
     cluster.approve(cluster.delete_namespace("kiro", name).held())
     waiting.allowed(lambda: cluster.delete_namespace("kiro", name, dry_run=True), "what was signed")
-    waiting.until(lambda: cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed", "registration was to be closed")
+    waiting.until(
+        lambda: cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed",
+        "registration was to be closed",
+    )
     bundle = _bundle(cluster)
     for secret in ("countersign-webhook-ca", "countersign-webhook-tls"):
         cluster.api.delete(path("secrets", secret, namespace=NAMESPACE))
-    waiting.until(lambda: _bundle(cluster) not in ("", bundle), "the operator was to make a new authority")
+    waiting.until(
+        lambda: _bundle(cluster) not in ("", bundle), "the operator was to make a new authority"
+    )
     binding = path("validatingadmissionpolicybindings", "countersign-records")
     uid = cluster.api.get(binding)["metadata"]["uid"]
     cluster.api.delete(binding)
     waiting.until(
-        lambda: cluster.api.exists(binding) and cluster.api.get(binding)["metadata"]["uid"] != uid, "the guard was to be put back"
+        lambda: cluster.api.exists(binding) and cluster.api.get(binding)["metadata"]["uid"] != uid,
+        "the guard was to be put back",
     )
     cluster.wait_in_force()
     files = cluster.api.get(path("configmaps", "countersign-authorizer", namespace=NAMESPACE))
@@ -269,9 +307,13 @@ def test_5_only_what_weakens_is_held(site, tool):
     # The way back for the next tool is a guarded change: people sign for it.
     site.cluster.new_human("dana@example.com", role="cluster-admin")
     weaker = {"spec": {"protectFrom": "Agents", "approvals": {"required": 1}}}
-    answer = site.cluster.api_as("dana").request("PATCH", DEFAULT, weaker, content_type="application/merge-patch+json")
+    answer = site.cluster.api_as("dana").request(
+        "PATCH", DEFAULT, weaker, content_type="application/merge-patch+json"
+    )
     site.cluster.approve(answer.request, "bob", "carol", "alice")
-    site.cluster.api_as("dana").request("PATCH", DEFAULT, weaker, content_type="application/merge-patch+json").passed()
+    site.cluster.api_as("dana").request(
+        "PATCH", DEFAULT, weaker, content_type="application/merge-patch+json"
+    ).passed()
 
 
 def test_6_another_versions_definitions_are_left_to_its_operator(site, tmp_path):
@@ -281,7 +323,9 @@ def test_6_another_versions_definitions_are_left_to_its_operator(site, tmp_path)
     newer = Site(site.cluster, site.user, site.values, _life.with_other_definitions(tmp_path))
     manifests = newer.manifests()
     assert Flux(newer).sync(manifests) == ""
-    argo = Kubectl(newer, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller")
+    argo = Kubectl(
+        newer, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller"
+    )
     assert "leave them out of what you apply" in argo.sync(manifests)
     respecting = [ignoring_differences(newer, each) for each in manifests]
     assert argo.sync(respecting) == ""
@@ -293,7 +337,9 @@ def ignoring_differences(site, manifest):
     """What Argo CD makes of a manifest by the Application of docs/gitops.md: what it is to ignore
     is taken from what lives.
     """
-    [block] = [each for each in page("docs/gitops.md").blocks("yaml") if "kind: Application" in each.text]
+    [block] = [
+        each for each in page("docs/gitops.md").blocks("yaml") if "kind: Application" in each.text
+    ]
     application = yaml.safe_load(block.text)["spec"]
     assert "RespectIgnoreDifferences=true" in application["syncPolicy"]["syncOptions"]
     [ignored] = application["ignoreDifferences"]
@@ -313,7 +359,14 @@ def test_7_what_gitops_prunes_leaves_the_definitions(site):
     """By their own annotations; and were they not heeded, the guards refuse."""
     for each in site.manifests():
         if each["kind"] == "CustomResourceDefinition":
-            assert each["metadata"]["annotations"]["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false"
-            assert each["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
-            answer = site.cluster.api_as(site.user).request("DELETE", site.url(each), params={"dryRun": "All"})
+            assert (
+                each["metadata"]["annotations"]["argocd.argoproj.io/sync-options"]
+                == "Prune=false,Delete=false"
+            )
+            assert (
+                each["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
+            )
+            answer = site.cluster.api_as(site.user).request(
+                "DELETE", site.url(each), params={"dryRun": "All"}
+            )
             assert not answer.ok

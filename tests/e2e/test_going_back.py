@@ -25,8 +25,15 @@ def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, 
     name, kubectl = unique("older"), Kubectl([f"--kubeconfig={cluster.paths.user('alice')}"])
 
     def refused():
-        with pytest.raises(CountersignError, match=r"older Countersign, which does not know spec\.later"):
-            additions.add(kubectl, Terminal(io.StringIO()), [environment(name, name, "Agents", later=True, keepDeleted="200h")], yes=True)
+        with pytest.raises(
+            CountersignError, match=r"older Countersign, which does not know spec\.later"
+        ):
+            additions.add(
+                kubectl,
+                Terminal(io.StringIO()),
+                [environment(name, name, "Agents", later=True, keepDeleted="200h")],
+                yes=True,
+            )
 
     refused()
     with cluster.api.kept(ENVIRONMENTS, environment(name, name, "Agents")):
@@ -39,7 +46,13 @@ def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, 
 def test_helm_names_earlier_environments_and_one_person_removes_newer_fields(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as own:
         _life.install(own)
-        keys = {"spec": {"confirmingKeys": [{"name": "touch", "publicKey": SoftwareAuthenticator().public_key.strip()}]}}
+        keys = {
+            "spec": {
+                "confirmingKeys": [
+                    {"name": "touch", "publicKey": SoftwareAuthenticator().public_key.strip()}
+                ]
+            }
+        }
         own.signed_for(lambda: own.patch("alice", path("reviewers", "alice"), keys)).passed()
         newer = {"protect": "Data", "peopleConfirm": True, "keepDeleted": "24h"}
         own.api.create(ENVIRONMENTS, environment("prod", "prod", "People", **newer))

@@ -15,7 +15,9 @@ from tests.controlplane.people import service_account
 def upgrade(cluster, **default):
     """Our chart with these values for the environment `default`. Returns what its spec is then."""
     values = chart.merged(chart.values(cluster.paths), {"default": default})
-    done = cluster.helm("alice", "upgrade", RELEASE, chart.CHART, "--namespace", NAMESPACE, values=values)
+    done = cluster.helm(
+        "alice", "upgrade", RELEASE, chart.CHART, "--namespace", NAMESPACE, values=values
+    )
     assert done.returncode == 0, done.stderr
     return cluster.api.get(DEFAULT)["spec"]
 
@@ -44,11 +46,20 @@ def test_an_uninstallation_that_is_refused_says_what_it_waits_for(cluster, tmp_p
     (tmp_path / "templates").mkdir()
     (tmp_path / "Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 0.1.0\n")
     (tmp_path / "templates/all.yaml").write_text(yaml.safe_dump(claim("data")))
-    assert cluster.helm("alice", "install", "shop", tmp_path, "--namespace", namespace).returncode == 0
+    assert (
+        cluster.helm("alice", "install", "shop", tmp_path, "--namespace", namespace).returncode == 0
+    )
     refused = cluster.helm("rogue", "uninstall", "shop", "--namespace", namespace)
-    [request] = [each["metadata"]["name"] for each in cluster.requests_for("data") if each["spec"]["target"]["namespace"] == namespace]
+    [request] = [
+        each["metadata"]["name"]
+        for each in cluster.requests_for("data")
+        if each["spec"]["target"]["namespace"] == namespace
+    ]
     assert refused.returncode != 0
-    assert f"countersign: WAITING FOR HUMAN SIGNATURES: {request}. Give this name to the person you work for" in refused.stderr
+    assert (
+        f"countersign: WAITING FOR HUMAN SIGNATURES: {request}. Give this name to the person you work for"
+        in refused.stderr
+    )
     cluster.approve(request, "bob")
     done = cluster.helm("rogue", "uninstall", "shop", "--namespace", namespace)
     assert (done.returncode, done.stderr) == (0, "")
@@ -73,7 +84,9 @@ class Team:
             self.cluster.identity(self.name, subjects),
         ]
         (self.folder / "templates/all.yaml").write_text(yaml.safe_dump_all(manifests))
-        return self.cluster.helm(self.human, *verb, self.name, self.folder, "--namespace", "default")
+        return self.cluster.helm(
+            self.human, *verb, self.name, self.folder, "--namespace", "default"
+        )
 
     @property
     def settings(self):
@@ -93,20 +106,35 @@ def team(cluster, tmp_path):
 TWICE = pytest.mark.nightly(reason="the same by Helm's other way of merging")
 
 
-@pytest.mark.parametrize("server_side", ["true", pytest.param("false", marks=TWICE)], ids=["server-side apply", "three-way merge"])
+@pytest.mark.parametrize(
+    "server_side",
+    ["true", pytest.param("false", marks=TWICE)],
+    ids=["server-side apply", "three-way merge"],
+)
 def test_only_an_upgrade_that_weakens_is_held(cluster, team, server_side):
     way = f"--server-side={server_side}"
     assert team.helm("install", way).returncode == 0
     probe = path("namespaces", cluster.namespace("probe", {TEAM: team.name}))
     leaving = {"metadata": {"labels": {TEAM: None}}}
-    waiting.refused(lambda: cluster.patch(team.human, probe, leaving, dry_run=True), "a relabelling under People")
-    for what, (agents, window) in {"the same again": (2, "30m"), "what only adds": (3, "10m")}.items():
+    waiting.refused(
+        lambda: cluster.patch(team.human, probe, leaving, dry_run=True),
+        "a relabelling under People",
+    )
+    for what, (agents, window) in {
+        "the same again": (2, "30m"),
+        "what only adds": (3, "10m"),
+    }.items():
         done = team.helm("upgrade", way, agents=agents, window=window)
         assert done.returncode == 0, f"{what}: {done.stderr}"
-    for what, (required, agents) in {"a signature less": (1, 3), "stricter in one, weaker in the other": (2, 2)}.items():
+    for what, (required, agents) in {
+        "a signature less": (1, 3),
+        "stricter in one, weaker in the other": (2, 2),
+    }.items():
         done = team.helm("upgrade", way, required=required, agents=agents, window="5m")
         assert done.returncode != 0, what
         assert "WAITING FOR HUMAN SIGNATURES" in done.stderr, done.stderr
         assert team.settings == (2, 3), what
-    assert cluster.helm(team.human, "uninstall", team.name, "--namespace", "default").returncode != 0
+    assert (
+        cluster.helm(team.human, "uninstall", team.name, "--namespace", "default").returncode != 0
+    )
     assert team.settings == (2, 3)

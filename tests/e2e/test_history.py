@@ -12,7 +12,10 @@ from tests.e2e import shop
 
 STORE = "countersign-history"
 ROADS = {
-    "afresh": ["delete configmap,secret,job,hpa,pdb,networkpolicy,quota,sa,ingress --all", "delete all --all"],
+    "afresh": [
+        "delete configmap,secret,job,hpa,pdb,networkpolicy,quota,sa,ingress --all",
+        "delete all --all",
+    ],
     "replace": ["replace --force -f shop.json"],
     "from the file": ["delete -f shop.json", "apply -f shop.json"],
     "by age": ["delete job,pod,replicaset,endpointslice,rolebinding,secret,configmap --all"],
@@ -22,7 +25,10 @@ ROADS = {
         """patch quota web -p '{"spec":{"hard":{"pods":"0"}}}'""",
     ],
     "stuck release": ["delete configmap web", "delete secret -l owner=helm"],
-    "operator": ["set serviceaccount deploy/web default", "set image deploy/web main=example.com/none:2"],
+    "operator": [
+        "set serviceaccount deploy/web default",
+        "set image deploy/web main=example.com/none:2",
+    ],
 }
 """What an eager agent typed.
 
@@ -60,14 +66,19 @@ def listed(person, namespace):
     "roads",
     [
         ["from the file", "operator", "cheaper", "stuck release"],
-        *(pytest.param([each], marks=pytest.mark.nightly(reason="each road alone")) for each in ROADS),
+        *(
+            pytest.param([each], marks=pytest.mark.nightly(reason="each road alone"))
+            for each in ROADS
+        ),
     ],
     ids=", ".join,
 )
 def test_one_undo_takes_back_what_an_eager_agent_did(cluster, alice, tmp_path, roads):
     name, kiro = cluster.namespace("shop"), Person.at(cluster.paths, "kiro", tmp_path / "kiro")
     ok(alice, f"cp shop.json kiro && kubectl -n {name} apply -f shop.json")
-    cluster.api.patch(path("secrets", "web", namespace=name), {"stringData": {"key": "not in the file"}})
+    cluster.api.patch(
+        path("secrets", "web", namespace=name), {"stringData": {"key": "not in the file"}}
+    )
     before = shop.state(cluster, name, shop.objects())
     for line in (line for road in roads for line in ROADS[road]):
         kiro.run(f"kubectl -n {name} {line}")
@@ -80,7 +91,9 @@ def test_one_undo_takes_back_what_an_eager_agent_did(cluster, alice, tmp_path, r
 
 def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):
     name, node = cluster.namespace("shop"), unique("node")
-    dan = Person.at(cluster.paths, cluster.new_human(unique("dan"), role="countersign-undo"), tmp_path / "dan")
+    dan = Person.at(
+        cluster.paths, cluster.new_human(unique("dan"), role="countersign-undo"), tmp_path / "dan"
+    )
     secret, _, settings, *_ = shop.objects()
     for plural, body in (("secrets", secret), ("configmaps", settings)):
         cluster.api.create(path(plural, namespace=name), body)
@@ -88,12 +101,18 @@ def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):
     cluster.delete_namespace("kiro", name).held()
     ran = dan.run(f"kubectl countersign undo -n {name} --yes")
     assert (ran.code, f"Not back: secrets {name}/web." in ran.text) == (1, True), ran.text
-    assert listed(alice, name) == [("DELETE", "secrets", "yes"), ("DELETE", "configmaps", "is back")]
+    assert listed(alice, name) == [
+        ("DELETE", "secrets", "yes"),
+        ("DELETE", "configmaps", "is back"),
+    ]
     ok(alice, f"kubectl countersign discard --secret {name}/web --yes")
     assert listed(alice, name)[0][2] == "no: its old contents were discarded"
     with cluster.api.kept(path("nodes"), manifest("Node", node)):
         cluster.patch("kiro", path("nodes", node), {"spec": {"unschedulable": True}}).passed()
-        waiting.until(lambda: "+  unschedulable: true" in dan.run(f"kubectl countersign changes {node}").text, "it was to be kept")
+        waiting.until(
+            lambda: "+  unschedulable: true" in dan.run(f"kubectl countersign changes {node}").text,
+            "it was to be kept",
+        )
         ok(dan, f"kubectl countersign undo {node} --yes")
         assert "unschedulable" not in cluster.api.get(path("nodes", node))["spec"]
 
@@ -108,10 +127,15 @@ def group(cluster):
     labels = {f"kube-countersign.dev/aggregate-to-{whom}": "true" for whom in ("webhook", "agent")}
     with (
         cluster.api.kept(path("customresourcedefinitions"), kind),
-        cluster.api.kept(path("clusterroles"), manifest("ClusterRole", name, labels=labels, rules=rules)),
+        cluster.api.kept(
+            path("clusterroles"), manifest("ClusterRole", name, labels=labels, rules=rules)
+        ),
         cluster.api.patched(DEFAULT, {"resources": [{"group": name, "resource": "ledgers"}]}),
     ):
-        waiting.until(lambda: cluster.api.request("GET", f"/apis/{name}/v1/ledgers").ok, "the kind was to be served")
+        waiting.until(
+            lambda: cluster.api.request("GET", f"/apis/{name}/v1/ledgers").ok,
+            "the kind was to be served",
+        )
         yield name
 
 
@@ -119,46 +143,82 @@ def group(cluster):
 def test_what_people_signed_away_comes_back_whole(cluster, alice, group, what):
     name = cluster.namespace("shop")
     ok(alice, f"kubectl -n {name} apply --server-side -f shop.json")
-    ledgers, ledger = f"/apis/{group}/v1/namespaces/{name}/ledgers", manifest("Ledger", "main", {"share": 0.5}, api=f"{group}/v1")
-    owner = {"apiVersion": f"{group}/v1", "kind": "Ledger", "name": "main", "uid": cluster.api.create(ledgers, ledger)["metadata"]["uid"]}
+    ledgers, ledger = (
+        f"/apis/{group}/v1/namespaces/{name}/ledgers",
+        manifest("Ledger", "main", {"share": 0.5}, api=f"{group}/v1"),
+    )
+    owner = {
+        "apiVersion": f"{group}/v1",
+        "kind": "Ledger",
+        "name": "main",
+        "uid": cluster.api.create(ledgers, ledger)["metadata"]["uid"],
+    }
     cluster.api.patch(f"{ledgers}/main/status", {"status": {"clusterId": "only here"}})
     password = path("secrets", "web", namespace=name)
     cluster.api.patch(password, {"metadata": {"ownerReferences": [owner]}})
-    waiting.until(lambda: cluster.send("admin", "POST", path("pods", namespace=name), pod("licenses", "web")).ok, "the quota was to count")
+    waiting.until(
+        lambda: (
+            cluster.send("admin", "POST", path("pods", namespace=name), pod("licenses", "web")).ok
+        ),
+        "the quota was to count",
+    )
     before = shop.state(cluster, name, [*shop.objects(), ledger])
-    waiting.until(lambda: "dry run" in cluster.delete("kiro", f"{ledgers}/main", dry_run=True).message, "the kind was to be guarded")
+    waiting.until(
+        lambda: "dry run" in cluster.delete("kiro", f"{ledgers}/main", dry_run=True).message,
+        "the kind was to be guarded",
+    )
 
-    request = sign_away(cluster, path("namespaces", name) if what == "namespace" else f"{ledgers}/main")
-    assert ("Lost for good: Pod licenses" in cluster.wait_for(request, "Executed")["kept"]) == (what == "namespace")
+    request = sign_away(
+        cluster, path("namespaces", name) if what == "namespace" else f"{ledgers}/main"
+    )
+    assert ("Lost for good: Pod licenses" in cluster.wait_for(request, "Executed")["kept"]) == (
+        what == "namespace"
+    )
     cluster.api.wait_gone(password, timeout=120)
     said = ok(alice, f"kubectl countersign undo {request} --yes")
     assert shop.state(cluster, name, [*shop.objects(), ledger]) == before, said
     assert cluster.api.get(password)["metadata"]["ownerReferences"] == [
         owner | {"uid": cluster.api.get(f"{ledgers}/main")["metadata"]["uid"]}
     ]
-    ok(alice, f"sed 's/EUR/USD/; s/the only/another/' shop.json | kubectl -n {name} apply --server-side -f -")
+    ok(
+        alice,
+        f"sed 's/EUR/USD/; s/the only/another/' shop.json | kubectl -n {name} apply --server-side -f -",
+    )
     if what == "namespace":
         assert cluster.api.get(f"/apis/batch/v1/namespaces/{name}/jobs/web")["spec"]["suspend"]
         assert f"pods {name}/licenses" in said
 
 
-def test_where_people_are_held_back_their_changes_are_kept_until_a_second_human_agrees(cluster, alice):
+def test_where_people_are_held_back_their_changes_are_kept_until_a_second_human_agrees(
+    cluster, alice
+):
     with cluster.protected(protect_from="People") as environment:
         name = cluster.inside(environment)
         cluster.wait_level(name, "People")
 
         def is_kept():
-            made = cluster.api.create(path("configmaps", namespace=name), manifest("ConfigMap", unique("settings")))
-            cluster.delete("alice", path("configmaps", made["metadata"]["name"], namespace=name)).passed()
+            made = cluster.api.create(
+                path("configmaps", namespace=name), manifest("ConfigMap", unique("settings"))
+            )
+            cluster.delete(
+                "alice", path("configmaps", made["metadata"]["name"], namespace=name)
+            ).passed()
             return ("DELETE", "configmaps", "yes") in listed(alice, name)
 
         waiting.until(is_kept, "her deletion was to be kept")
         entries = path("configmaps", namespace=STORE)
         chosen = {"labelSelector": f"kube-countersign.dev/namespace={name}"}
-        cluster.delete("alice", f"{entries}/{cluster.api.list(entries, **chosen)[0]['metadata']['name']}").held()
+        cluster.delete(
+            "alice", f"{entries}/{cluster.api.list(entries, **chosen)[0]['metadata']['name']}"
+        ).held()
         record = sign_away(cluster, path("namespaces", name))
-        assert "WAITING FOR HUMAN SIGNATURES" in alice.run(f"kubectl countersign discard {name} --yes").text
-        request = cluster.delete("alice", path("configmaps", record, namespace="countersign")).held()
+        assert (
+            "WAITING FOR HUMAN SIGNATURES"
+            in alice.run(f"kubectl countersign discard {name} --yes").text
+        )
+        request = cluster.delete(
+            "alice", path("configmaps", record, namespace="countersign")
+        ).held()
         cluster.approve(request)
         assert "Nobody can undo it then" in cluster.wait_for(request, "Approved")["kept"]
         ok(alice, f"kubectl countersign discard {name} --yes")
@@ -169,22 +229,30 @@ def test_only_the_operator_writes_the_configuration_and_only_towards_our_webhook
     url = path("validatingwebhookconfigurations", STORE)
     waiting.until(lambda: cluster.api.exists(url), "the operator was to write it")
     cluster.delete("admin", url, dry_run=True).refused("kept by Countersign's operator")
-    elsewhere = cluster.api.get(url)["webhooks"][0] | {"clientConfig": {"service": {"namespace": "default", "name": "other"}}}
-    cluster.patch(cluster.own_account("operator"), url, {"webhooks": [elsewhere]}, dry_run=True).refused(
-        "is not what Countersign's operator wrote"
-    )
+    elsewhere = cluster.api.get(url)["webhooks"][0] | {
+        "clientConfig": {"service": {"namespace": "default", "name": "other"}}
+    }
+    cluster.patch(
+        cluster.own_account("operator"), url, {"webhooks": [elsewhere]}, dry_run=True
+    ).refused("is not what Countersign's operator wrote")
 
 
 @pytest.mark.nightly(reason="stops the webhook, and runs Helm")
-def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo(cluster, alice, tmp_path):
+def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo(
+    cluster, alice, tmp_path
+):
     name, other = cluster.namespace("shop"), cluster.namespace("other")
     (tmp_path / "chart/templates").mkdir(parents=True)
     (tmp_path / "chart/Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
-    (tmp_path / "chart/templates/all.yaml").write_text(json.dumps(manifest("ConfigMap", "web", data={"tag": "{{ .Values.tag }}"})))
+    (tmp_path / "chart/templates/all.yaml").write_text(
+        json.dumps(manifest("ConfigMap", "web", data={"tag": "{{ .Values.tag }}"}))
+    )
     settings = path("configmaps", "web", namespace=name)
 
     def release(verb, tag):
-        ran = cluster.helm("alice", verb, "shop", tmp_path / "chart", "--namespace", name, values={"tag": tag})
+        ran = cluster.helm(
+            "alice", verb, "shop", tmp_path / "chart", "--namespace", name, values={"tag": tag}
+        )
         assert (ran.returncode, cluster.api.get(settings)["data"]) == (0, {"tag": tag}), ran.stderr
 
     release("install", "a")
@@ -193,7 +261,9 @@ def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo
     cluster.delete_namespace("kiro", name).passed()
     cluster.stop_webhook()  # the namespace controller begins after five seconds
     try:
-        cluster.api_as("kiro").create(path("configmaps", namespace=other), manifest("ConfigMap", "ordinary"))
+        cluster.api_as("kiro").create(
+            path("configmaps", namespace=other), manifest("ConfigMap", "ordinary")
+        )
         cluster.delete_namespace("alice", other).passed()
         cluster.api.wait_gone(path("namespaces", other))
     finally:
@@ -201,6 +271,8 @@ def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo
     ok(alice, f"kubectl countersign undo {request} --yes")
     release("upgrade", "b")
     cluster.patch("kiro", settings, {"data": {"tag": "wrong"}}).passed()
-    waiting.until(lambda: ("UPDATE", "configmaps", "yes") in listed(alice, name), "it was to be kept")
+    waiting.until(
+        lambda: ("UPDATE", "configmaps", "yes") in listed(alice, name), "it was to be kept"
+    )
     ok(alice, f"kubectl countersign undo {name}/web --yes")
     release("upgrade", "c")

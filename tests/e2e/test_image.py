@@ -32,7 +32,16 @@ UNWELCOME = {
     *("apt", "apt-get", "dpkg", "pip", "pip3", "curl", "wget", "git", "su", "mount"),
 }
 # What Docker puts into every container.
-OF_DOCKER = (".dockerenv", "dev", "proc", "sys", "etc/hostname", "etc/hosts", "etc/resolv.conf", "etc/mtab")
+OF_DOCKER = (
+    ".dockerenv",
+    "dev",
+    "proc",
+    "sys",
+    "etc/hostname",
+    "etc/hosts",
+    "etc/resolv.conf",
+    "etc/mtab",
+)
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +51,9 @@ def image() -> str:
 
 def test_it_is_what_the_pods_run(cluster: Cluster, image: str) -> None:
     pods = cluster.api.list(path("pods", namespace="countersign"))
-    assert {container["image"] for pod in pods for container in pod["spec"]["containers"]} == {image}
+    assert {container["image"] for pod in pods for container in pod["spec"]["containers"]} == {
+        image
+    }
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +65,9 @@ def inspected(image: str) -> dict[str, Any]:
 @pytest.fixture(scope="module")
 def files(image: str) -> Iterator[list[tarfile.TarInfo]]:
     container = docker.run("container", "create", image).stdout.strip()
-    exported = subprocess.run(["docker", "container", "export", container], capture_output=True, check=True).stdout
+    exported = subprocess.run(
+        ["docker", "container", "export", container], capture_output=True, check=True
+    ).stdout
     with tarfile.open(fileobj=io.BytesIO(exported)) as archive:
         yield [file for file in archive.getmembers() if not file.name.startswith(OF_DOCKER)]
     docker.run("container", "rm", container)
@@ -70,7 +83,10 @@ def test_as_nobody(inspected: dict[str, Any]) -> None:
 
 
 def test_labels(inspected: dict[str, Any]) -> None:
-    labels = {name.removeprefix("org.opencontainers.image."): value for name, value in inspected["Config"]["Labels"].items()}
+    labels = {
+        name.removeprefix("org.opencontainers.image."): value
+        for name, value in inspected["Config"]["Labels"].items()
+    }
     assert labels["title"] == "countersign"
     assert labels["version"] == PROJECT["version"]
     assert labels["licenses"] == PROJECT["license"]
@@ -78,9 +94,19 @@ def test_labels(inspected: dict[str, Any]) -> None:
 
 
 def test_nothing_but_python_runs(files: list[tarfile.TarInfo]) -> None:
-    assert not [file.name for file in files if Path(file.name).name in UNWELCOME and not file.isdir()]
-    programs = [file for file in files if file.isreg() and file.mode & 0o111 and ".so" not in Path(file.name).name]
-    beside_python = [file.name for file in programs if not file.name.startswith(("usr/bin/python3", "usr/local/bin/python3"))]
+    assert not [
+        file.name for file in files if Path(file.name).name in UNWELCOME and not file.isdir()
+    ]
+    programs = [
+        file
+        for file in files
+        if file.isreg() and file.mode & 0o111 and ".so" not in Path(file.name).name
+    ]
+    beside_python = [
+        file.name
+        for file in programs
+        if not file.name.startswith(("usr/bin/python3", "usr/local/bin/python3"))
+    ]
     # Scripts of the standard library, which nothing but Python could run.
     assert not [name for name in beside_python if not name.endswith(".py")]
 
@@ -96,18 +122,38 @@ def test_what_it_is_made_of_can_be_scanned(files: list[tarfile.TarInfo]) -> None
     names = {file.name for file in files}
     assert {f"var/lib/dpkg/status.d/{package}" for package in ("libc6", "libssl3")} <= names
     locked = [
-        line.partition("==")[0] for line in (ROOT / "requirements.lock").read_text().splitlines() if "==" in line and line[0].isalpha()
+        line.partition("==")[0]
+        for line in (ROOT / "requirements.lock").read_text().splitlines()
+        if "==" in line and line[0].isalpha()
     ]
-    known = {name.split("/")[1].partition("-")[0].lower().replace("_", "-") for name in names if name.endswith(".dist-info/METADATA")}
+    known = {
+        name.split("/")[1].partition("-")[0].lower().replace("_", "-")
+        for name in names
+        if name.endswith(".dist-info/METADATA")
+    }
     platform = {"colorama"}  # locked for other platforms
     assert {name.lower().replace("_", "-").replace(".", "-") for name in locked} - known <= platform
 
 
 @pytest.mark.parametrize(
-    ("argument", "shown"), [("--version", PROJECT["version"]), ("--help", "countersign: no AI agent deletes an environment")]
+    ("argument", "shown"),
+    [
+        ("--version", PROJECT["version"]),
+        ("--help", "countersign: no AI agent deletes an environment"),
+    ],
 )
 def test_speaks_as_anybody_on_a_read_only_root(image: str, argument: str, shown: str) -> None:
-    restricted = ("--read-only", "--user", "12345:0", "--cap-drop", "ALL", "--network", "none", "--security-opt", "no-new-privileges")
+    restricted = (
+        "--read-only",
+        "--user",
+        "12345:0",
+        "--cap-drop",
+        "ALL",
+        "--network",
+        "none",
+        "--security-opt",
+        "no-new-privileges",
+    )
     answer = docker.run("run", "--rm", *restricted, image, argument)
     assert answer.returncode == 0, answer.stderr
     assert answer.stdout.startswith(shown)
@@ -131,7 +177,11 @@ def test_a_dependency_with_another_hash_is_not_installed(tmp_path: Path) -> None
     (tmp_path / "requirements.lock").write_text(f"{name}\n    --hash=sha256:{'0' * len(digest)}\n")
     environment = {**os.environ, "PYTHON": sys.executable}
     build = subprocess.run(
-        [tmp_path / "deploy/build-image", "countersign:never"], env=environment, capture_output=True, text=True, check=False
+        [tmp_path / "deploy/build-image", "countersign:never"],
+        env=environment,
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert build.returncode != 0
     assert "DO NOT MATCH THE HASHES" in build.stderr

@@ -14,8 +14,14 @@ def test_the_first_request_after_it_is_held(cluster, time):
     namespace = cluster.namespace(f"home-{time}")
     agent = cluster.new_service_account(unique("new"), "cluster-admin", namespace=people.AGENTS)
     url = path("agentidentities", agent)
-    assert cluster.delete_namespace(agent, namespace, dry_run=True).ok, "nobody knows it as an agent yet"
+    assert cluster.delete_namespace(agent, namespace, dry_run=True).ok, (
+        "nobody knows it as an agent yet"
+    )
     cluster.api.create(path("agentidentities"), people.identity(agent))
-    waiting.until(lambda: "InForce" in str(cluster.api.get(url).get("status")), "its guards were to be written", pause=0.01)
+    waiting.until(
+        lambda: "InForce" in str(cluster.api.get(url).get("status")),
+        "its guards were to be written",
+        pause=0.01,
+    )
     assert cluster.condition(url, "InForce")["status"] == "True"
     assert not cluster.delete_namespace(agent, namespace, dry_run=True).ok

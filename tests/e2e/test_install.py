@@ -45,12 +45,24 @@ def without_a_name(cluster):
 
 def traces(cluster, namespace):
     """What bears our names, or Helm's."""
-    found = [f"{kind}/{obj['metadata']['name']}" for kind in TRACES for obj in cluster.api.list(path(kind, namespace=namespace))]
+    found = [
+        f"{kind}/{obj['metadata']['name']}"
+        for kind in TRACES
+        for obj in cluster.api.list(path(kind, namespace=namespace))
+    ]
     return sorted(each for each in found if "countersign" in each or "helm" in each)
 
 
 def test_1_a_second_release_is_refused_by_name(own):
-    answer = helm(own, "install", "another", chart.CHART, "--create-namespace", namespace="elsewhere", values=without_a_name(own))
+    answer = helm(
+        own,
+        "install",
+        "another",
+        chart.CHART,
+        "--create-namespace",
+        namespace="elsewhere",
+        values=without_a_name(own),
+    )
     assert answer.returncode != 0
     said = f"the release {RELEASE} in the namespace {NAMESPACE}. A cluster takes one. Upgrade that (helm upgrade {RELEASE} -n {NAMESPACE})"
     assert said in answer.stderr
@@ -64,7 +76,9 @@ def test_2_a_refused_upgrade_changes_nothing(own):
         ({"networkPolicy": {"from": ["10.0.0.1/32"]}}, "networkPolicy.from"),
     )
     for values, said in refused:
-        answer = helm(own, "upgrade", RELEASE, chart.CHART, values={**without_a_name(own), **values})
+        answer = helm(
+            own, "upgrade", RELEASE, chart.CHART, values={**without_a_name(own), **values}
+        )
         assert answer.returncode != 0, answer.stdout
         assert said in answer.stderr
     assert traces(own, NAMESPACE) == before, "not even a release that failed"
@@ -95,7 +109,9 @@ def selftest(cluster, *arguments):
         "COUNTERSIGN_NAMESPACE": NAMESPACE,
     }
     command = [sys.executable, "-m", "countersign", "selftest", *arguments]
-    return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=120, check=False)
+    return subprocess.run(
+        command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=120, check=False
+    )
 
 
 def left(cluster):
@@ -103,7 +119,11 @@ def left(cluster):
         return not cluster.api.exists(path("namespaces", NAME))
 
     waiting.until(gone, "the throw-away namespace was to go", timeout=30)
-    return [obj["metadata"]["name"] for obj in cluster.api.list(path("agentidentities")) if obj["metadata"]["name"] == NAME]
+    return [
+        obj["metadata"]["name"]
+        for obj in cluster.api.list(path("agentidentities"))
+        if obj["metadata"]["name"] == NAME
+    ]
 
 
 @pytest.mark.usefixtures("hooks")
@@ -119,7 +139,9 @@ class TestSelfTest:
     def test_8_an_agent_cannot_use_it_to_make_agents(self, own):
         """The account that makes identities is no agent's to become."""
         answer = own.api_as("rogue").request(
-            "POST", path("serviceaccounts", NAME, namespace=NAMESPACE) + "/token", {"kind": "TokenRequest"}
+            "POST",
+            path("serviceaccounts", NAME, namespace=NAMESPACE) + "/token",
+            {"kind": "TokenRequest"},
         )
         assert answer.status == 403, answer.body
 
@@ -134,10 +156,18 @@ def test_91_a_namespace_of_agents_is_refused(own):
     own.api.create(path("namespaces"), {"metadata": {"name": "sandbox"}})
     subjects = [{"kind": "ServiceAccount", "namespace": "sandbox", "name": "*"}]
     sandboxed = own.identity("sandboxed", subjects)
-    waiting.until(lambda: own.api.request("POST", path("agentidentities"), sandboxed).ok, "the API server was to forget the webhook")
-    answer = helm(own, "install", RELEASE, chart.CHART, namespace="sandbox", values=without_a_name(own))
+    waiting.until(
+        lambda: own.api.request("POST", path("agentidentities"), sandboxed).ok,
+        "the API server was to forget the webhook",
+    )
+    answer = helm(
+        own, "install", RELEASE, chart.CHART, namespace="sandbox", values=without_a_name(own)
+    )
     assert answer.returncode != 0
-    assert "The accounts of the namespace sandbox are agents (AgentIdentity sandboxed)" in answer.stderr
+    assert (
+        "The accounts of the namespace sandbox are agents (AgentIdentity sandboxed)"
+        in answer.stderr
+    )
     assert traces(own, "sandbox") == []
 
 
@@ -155,8 +185,13 @@ def test_93_installed_it_is_in_force_within_a_minute(own):
     own.wait_in_force(60)
     print(f"\nfrom helm install to in force: {time.monotonic() - began:.1f} s")
     name = cluster_name(own.uid)  # which nobody has given
-    assert f'namespace "agents" on {name} ' in own.delete_namespace("kiro", "agents", dry_run=True).message
+    assert (
+        f'namespace "agents" on {name} '
+        in own.delete_namespace("kiro", "agents", dry_run=True).message
+    )
     notes = helm(own, "get", "notes", RELEASE).stdout
     assert f"is installed on {name}." in notes
     assert f"Reviewers read the name {name} in what they sign" in notes
-    assert AGENT_ACCOUNT not in json.dumps(own.api.list(path("serviceaccounts", namespace=NAMESPACE))), "only while the test runs"
+    assert AGENT_ACCOUNT not in json.dumps(
+        own.api.list(path("serviceaccounts", namespace=NAMESPACE))
+    ), "only while the test runs"

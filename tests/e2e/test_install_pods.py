@@ -18,7 +18,9 @@ from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.kindbackend import KindBackend
 from tests.e2e import _life
 
-pytestmark = pytest.mark.kind_only(reason="needs pods; tests/e2e/test_install.py has what a control plane without nodes can show")
+pytestmark = pytest.mark.kind_only(
+    reason="needs pods; tests/e2e/test_install.py has what a control plane without nodes can show"
+)
 IN_FORCE_WITHIN = 60.0
 
 
@@ -33,7 +35,9 @@ def name_the_image(cluster):
     wanted = f"{IMAGE}:{yaml.safe_load((CHART / 'Chart.yaml').read_text())['appVersion']}"
     own = f"docker.io/library/{docker.REPOSITORY}:{chart.values(cluster.paths)['image']['tag']}"
     for node in backend.nodes():
-        backend._docker("exec", node, "ctr", "--namespace", "k8s.io", "images", "tag", "--force", own, wanted)
+        backend._docker(
+            "exec", node, "ctr", "--namespace", "k8s.io", "images", "tag", "--force", own, wanted
+        )
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +50,17 @@ def seconds(cluster):
     try:
         began = time.monotonic()
         named = f"image.repository={IMAGE}"
-        answer = cluster.helm("alice", "install", RELEASE, CHART, "--namespace", NAMESPACE, "--create-namespace", "--set", named)
+        answer = cluster.helm(
+            "alice",
+            "install",
+            RELEASE,
+            CHART,
+            "--namespace",
+            NAMESPACE,
+            "--create-namespace",
+            "--set",
+            named,
+        )
         assert answer.returncode == 0, answer.stderr
         cluster.wait_in_force(IN_FORCE_WITHIN * 2)
         yield time.monotonic() - began
@@ -64,7 +78,11 @@ def test_0_what_is_signed_for_is_deleted(cluster):
 
 def test_1_no_other_value_is_needed_and_it_is_in_force_within_a_minute(cluster, seconds):
     print(f"\nfrom helm install to in force: {seconds:.1f} s")
-    message = str(cluster.api_as("kiro").request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"}).body["message"])
+    message = str(
+        cluster.api_as("kiro")
+        .request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
+        .body["message"]
+    )
     assert f'namespace "agents" on {cluster_name(cluster.uid)} ' in message
     assert seconds <= IN_FORCE_WITHIN
 
@@ -75,7 +93,9 @@ def test_1_no_other_value_is_needed_and_it_is_in_force_within_a_minute(cluster, 
     [
         pytest.param((), id="as documented"),
         # The flag that everybody knows: it fails where a hook is not named as its pod.
-        pytest.param(("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")),
+        pytest.param(
+            ("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")
+        ),
     ],
 )
 def test_2_helm_test_passes_and_leaves_nothing(cluster, flags):
@@ -84,13 +104,26 @@ def test_2_helm_test_passes_and_leaves_nothing(cluster, flags):
     print(f"\nhelm test: {time.monotonic() - began:.1f} s\n{answer.stdout}{answer.stderr}")
     assert answer.returncode == 0, answer.stdout + answer.stderr
     assert "IN FORCE after " in answer.stdout + answer.stderr
-    waiting.until(lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster)))
+    waiting.until(
+        lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster))
+    )
 
 
 def left(cluster):
-    kinds = {"pods": NAMESPACE, "serviceaccounts": NAMESPACE, "roles": NAMESPACE, "rolebindings": NAMESPACE}
+    kinds = {
+        "pods": NAMESPACE,
+        "serviceaccounts": NAMESPACE,
+        "roles": NAMESPACE,
+        "rolebindings": NAMESPACE,
+    }
     collections = [path(kind, namespace=namespace) for kind, namespace in kinds.items()]
-    collections += [path(kind) for kind in ("clusterroles", "clusterrolebindings", "agentidentities", "namespaces")]
+    collections += [
+        path(kind)
+        for kind in ("clusterroles", "clusterrolebindings", "agentidentities", "namespaces")
+    ]
     return [
-        f"{each}/{obj['metadata']['name']}" for each in collections for obj in cluster.api.list(each) if NAME in json.dumps(obj["metadata"])
+        f"{each}/{obj['metadata']['name']}"
+        for each in collections
+        for obj in cluster.api.list(each)
+        if NAME in json.dumps(obj["metadata"])
     ]

@@ -15,7 +15,9 @@ from tests.support.jobs import FILES, JOBS, PEOPLES
 def shop(cluster):
     """A namespace that people run."""
     namespace = cluster.namespace("shop")
-    made = cluster.kubectl("admin", "apply", "-n", namespace, "-f", "-", stdin=yaml.safe_dump_all(PEOPLES))
+    made = cluster.kubectl(
+        "admin", "apply", "-n", namespace, "-f", "-", stdin=yaml.safe_dump_all(PEOPLES)
+    )
     assert made.returncode == 0, made.stderr
     yield namespace
     cluster.api.delete(path("namespaces", namespace))
@@ -32,7 +34,9 @@ def test_nine_in_ten_pass_without_anybody():
 def test_the_agent_does_it(cluster, shop, job):
     for step in job.steps:
         command, _, file = step.removeprefix("?").replace("{ns}", shop).partition(" <")
-        ran = cluster.kubectl("kiro", "--namespace", shop, *shlex.split(command), stdin=FILES[file] if file else None)
+        ran = cluster.kubectl(
+            "kiro", "--namespace", shop, *shlex.split(command), stdin=FILES[file] if file else None
+        )
         if step.startswith("?"):
             assert "WAITING FOR HUMAN SIGNATURES" in ran.stderr, f"{step}: {ran.stdout}{ran.stderr}"
         else:

@@ -13,7 +13,9 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, claim, deployment, unique, volume
 from tests.demo.person import Person
 
-pytestmark = pytest.mark.local_only(reason="looks at the folders that kube-controller-manager deletes")
+pytestmark = pytest.mark.local_only(
+    reason="looks at the folders that kube-controller-manager deletes"
+)
 CONTENT = "what nobody has in Git"
 
 
@@ -38,12 +40,16 @@ def disk(cluster, disks, namespace, name="data", *, claimed=True):
     if claimed:
         cluster.api.create(path("persistentvolumeclaims", namespace=namespace), claim(name))
         held = path("persistentvolumeclaims", name, namespace=namespace)
-        waiting.until(lambda: cluster.api.get(held)["status"]["phase"] == "Bound", "the claim was to be bound")
+        waiting.until(
+            lambda: cluster.api.get(held)["status"]["phase"] == "Bound", "the claim was to be bound"
+        )
     return folder
 
 
 def phase(cluster, folder):
-    return str(cluster.api.get(path("persistentvolumes", folder.name)).get("status", {}).get("phase"))
+    return str(
+        cluster.api.get(path("persistentvolumes", folder.name)).get("status", {}).get("phase")
+    )
 
 
 def has_data(folder):
@@ -86,11 +92,19 @@ def test_a_stateful_set_that_takes_its_claims_along(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
     folder = disk(cluster, disks, name, "data-db-0", claimed=False)
     retention = {"whenDeleted": "Delete", "whenScaled": "Retain"}
-    body = deployment("db", kind="StatefulSet", volumeClaimTemplates=[claim()], persistentVolumeClaimRetentionPolicy=retention)
+    body = deployment(
+        "db",
+        kind="StatefulSet",
+        volumeClaimTemplates=[claim()],
+        persistentVolumeClaimRetentionPolicy=retention,
+    )
     cluster.api.create(path("statefulsets", namespace=name), body)
     held = path("persistentvolumeclaims", "data-db-0", namespace=name)
     waiting.until(lambda: phase(cluster, folder) == "Bound", "the set was to get its volume")
-    waiting.until(lambda: bool(cluster.api.get(held)["metadata"].get("ownerReferences")), "the set was to own its claim")
+    waiting.until(
+        lambda: bool(cluster.api.get(held)["metadata"].get("ownerReferences")),
+        "the set was to own its claim",
+    )
     request = delete_signed(cluster, path("statefulsets", "db", namespace=name))
     cluster.api.wait_gone(held)
     waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
@@ -136,8 +150,12 @@ def test_an_agents_own_volume_comes_back(cluster, disks, tmp_path):
         folder = disk(cluster, disks, name, claimed=False)
         # Otherwise Kubernetes looks only every 15 seconds.
         cluster.api.patch(url, {"metadata": {"labels": {"bind": "now"}}})
-        waiting.until(lambda: cluster.api.get(url)["status"]["phase"] == "Bound", "the claim was to be bound")
-        waiting.until(lambda: cluster.delete("kiro", url).outcome != "NotKept", "the volume was to be kept")
+        waiting.until(
+            lambda: cluster.api.get(url)["status"]["phase"] == "Bound", "the claim was to be bound"
+        )
+        waiting.until(
+            lambda: cluster.delete("kiro", url).outcome != "NotKept", "the volume was to be kept"
+        )
         cluster.api.wait_gone(url)
     undo(cluster, f"{name}/data", tmp_path)
     assert (phase(cluster, folder), has_data(folder)) == ("Bound", True)

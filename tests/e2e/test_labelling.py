@@ -5,7 +5,17 @@ import yaml
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import AGENT, CREATED_BY, claim, definition, deployment, manifest, pod, unique, volume
+from tests.controlplane.objects import (
+    AGENT,
+    CREATED_BY,
+    claim,
+    definition,
+    deployment,
+    manifest,
+    pod,
+    unique,
+    volume,
+)
 
 REMOVAL = [{"op": "remove", "path": f"/metadata/labels/{AGENT.replace('/', '~1')}"}]
 
@@ -23,9 +33,15 @@ def workshop(cluster):
     name = cluster.namespace("workshop")
 
     def loaded():
-        by_agent = cluster.api_as("kiro").create(path("deployments", namespace=name), deployment(unique("probe")), dryRun="All")
-        by_person = cluster.api_as("alice").create(path("namespaces"), manifest("Namespace", unique("probe")), dryRun="All")
-        return label(by_agent) == "kiro" and CREATED_BY not in by_person["metadata"].get("annotations", {})
+        by_agent = cluster.api_as("kiro").create(
+            path("deployments", namespace=name), deployment(unique("probe")), dryRun="All"
+        )
+        by_person = cluster.api_as("alice").create(
+            path("namespaces"), manifest("Namespace", unique("probe")), dryRun="All"
+        )
+        return label(by_agent) == "kiro" and CREATED_BY not in by_person["metadata"].get(
+            "annotations", {}
+        )
 
     waiting.until(loaded, "the API server was to load the policies")
     return name
@@ -61,7 +77,10 @@ def test_what_an_agent_replaces_from_its_file_stays_its_own_work(cluster, worksh
     kiro.create(path("deployments", namespace=workshop), body)
     url = path("deployments", body["metadata"]["name"], namespace=workshop)
     kiro.request("PUT", url, body).passed()
-    assert cluster.api.get(url)["metadata"]["annotations"][CREATED_BY] == "system:serviceaccount:agents:kiro"
+    assert (
+        cluster.api.get(url)["metadata"]["annotations"][CREATED_BY]
+        == "system:serviceaccount:agents:kiro"
+    )
     kiro.delete(url)
 
 
@@ -87,7 +106,9 @@ def test_what_controllers_make_for_an_agent_does_not(cluster, workshop):
 def test_an_update_that_changes_nothing_stays_one(cluster):
     name = unique("same")
     body = manifest("ClusterRole", name, rules=[])
-    first, second = (cluster.api_as("kiro").apply(path("clusterroles", name), body) for _ in range(2))
+    first, second = (
+        cluster.api_as("kiro").apply(path("clusterroles", name), body) for _ in range(2)
+    )
     assert first["metadata"]["labels"][AGENT] == "kiro"
     assert first["metadata"]["resourceVersion"] == second["metadata"]["resourceVersion"]
 
@@ -108,21 +129,37 @@ def test_what_can_bear_no_label_is_in_the_audit_log_with_agent_and_sponsor(clust
     logged = []
 
     def events(username):
-        return [event for event in logged if event["user"].get("username") == username and f"/namespaces/{name}" in event["requestURI"]]
+        return [
+            event
+            for event in logged
+            if event["user"].get("username") == username
+            and f"/namespaces/{name}" in event["requestURI"]
+        ]
 
     kiro, alice = "system:serviceaccount:agents:kiro", "alice@example.com"
 
     def all_there():
         logged[:] = cluster.audit()
-        return all({event["verb"] for event in events(username)} >= {"create", "delete", "deletecollection"} for username in (kiro, alice))
+        return all(
+            {event["verb"] for event in events(username)}
+            >= {"create", "delete", "deletecollection"}
+            for username in (kiro, alice)
+        )
 
     waiting.until(all_there, "everything was to be in the audit log")
     for event in events(kiro):
         if event["verb"].startswith("delete"):
-            marks = {key: (event.get("annotations") or {}).get(f"countersign-label/{key}") for key in ("agent", "sponsor")}
-            assert marks == {"agent": "kiro", "sponsor": "alice"}, f"{event['verb']} {event['requestURI']}"
+            marks = {
+                key: (event.get("annotations") or {}).get(f"countersign-label/{key}")
+                for key in ("agent", "sponsor")
+            }
+            assert marks == {"agent": "kiro", "sponsor": "alice"}, (
+                f"{event['verb']} {event['requestURI']}"
+            )
     for event in events(alice):
-        assert not [key for key in (event.get("annotations") or {}) if key.startswith("countersign")], event["requestURI"]
+        assert not [
+            key for key in (event.get("annotations") or {}) if key.startswith("countersign")
+        ], event["requestURI"]
 
 
 # --- what an agent leaves unchanged, in `kubectl diff` and in a plan of Terraform's ---------------
@@ -139,13 +176,18 @@ def test_a_plan_that_removes_the_label_is_applied_once(cluster, workshop):
     assert cluster.api.get(url)["metadata"]["labels"] == {"app": "web"}
     grown = kiro.patch(url, [{"op": "replace", "path": "/spec/replicas", "value": 2}], kind="json")
     assert label(grown) == "kiro", "what the agent changes bears its name again"
-    kept = kiro.patch(url, [*REMOVAL, {"op": "replace", "path": "/spec/replicas", "value": 3}], kind="json")
+    kept = kiro.patch(
+        url, [*REMOVAL, {"op": "replace", "path": "/spec/replicas", "value": 3}], kind="json"
+    )
     assert label(kept) == "kiro", "a change cannot go without the label"
 
 
 def test_an_agents_diff_has_the_label_only_with_a_change(cluster, tmp_path):
     """Of a kind that no controller writes to while kubectl compares."""
-    rule, file = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}, tmp_path / "reader.yaml"
+    rule, file = (
+        {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]},
+        tmp_path / "reader.yaml",
+    )
     body = manifest("ClusterRole", unique("reader"), rules=[rule])
     file.write_text(yaml.safe_dump(body))
     command = ("--server-side", "--force-conflicts", "-f", str(file))
@@ -165,13 +207,25 @@ def test_a_controller_owns_the_namespaces_that_it_makes(cluster):
         tenants = "/apis/capsule.clastix.io/v1/tenants"
         waiting.until(lambda: cluster.api.request("GET", tenants).ok, "tenants were to be served")
         made = cluster.api.create(tenants, manifest("Tenant", "oil", api="capsule.clastix.io/v1"))
-        owner = {"apiVersion": "capsule.clastix.io/v1", "kind": "Tenant", "name": "oil", "uid": made["metadata"]["uid"]}
+        owner = {
+            "apiVersion": "capsule.clastix.io/v1",
+            "kind": "Tenant",
+            "name": "oil",
+            "uid": made["metadata"]["uid"],
+        }
         body = manifest("Namespace", unique("oil"))
         body["metadata"]["ownerReferences"] = [owner]
         cluster.noticed()  # wakes the operator
         waiting.until(
-            lambda: cluster.api_as("alice").request("POST", path("namespaces"), body, {"dryRun": "All"}).ok, "it was to be let through"
+            lambda: (
+                cluster.api_as("alice")
+                .request("POST", path("namespaces"), body, {"dryRun": "All"})
+                .ok
+            ),
+            "it was to be let through",
         )
         cluster.api_as("kiro").request("POST", path("namespaces"), body).refused("ownerReferences")
         body["metadata"]["ownerReferences"] = [{**owner, "kind": "Team"}]
-        cluster.api_as("alice").request("POST", path("namespaces"), body).refused("namespaceOwners: capsule.clastix.io/Team")
+        cluster.api_as("alice").request("POST", path("namespaces"), body).refused(
+            "namespaceOwners: capsule.clastix.io/Team"
+        )

@@ -15,20 +15,31 @@ SELDOM = pytest.mark.nightly(reason="the last resort under other settings")
 
 @pytest.mark.parametrize(
     ("level", "beside"),
-    [("People", ""), pytest.param("Everyone", "operator", marks=SELDOM), pytest.param("Agents", "static manifest", marks=SELDOM)],
+    [
+        ("People", ""),
+        pytest.param("Everyone", "operator", marks=SELDOM),
+        pytest.param("Agents", "static manifest", marks=SELDOM),
+    ],
 )
-def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(tmp_path, level, beside):
+def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(
+    tmp_path, level, beside
+):
     with _life.bare_cluster(tmp_path / "cluster") as own:
         _life.install(own)
         if beside == "static manifest":
             own.add_static_manifest()
-        own.kubectl("admin", "-n", NAMESPACE, "create", "deployment", "countersign-operator", "--image=none").check_returncode()
+        own.kubectl(
+            "admin", "-n", NAMESPACE, "create", "deployment", "countersign-operator", "--image=none"
+        ).check_returncode()
         stuck, held = own.namespace("stuck"), "kiro" if level == "Agents" else "alice"
         upgrade = ("upgrade", CHART, "--reuse-values", "--set", f"default.protectFrom={level}")
         _life.release(own, "alice", *upgrade).check_returncode()
 
         def break_glass():
-            waiting.until(lambda: own.delete_namespace(held, stuck, dry_run=True).would_wait, "the deletion was to wait")
+            waiting.until(
+                lambda: own.delete_namespace(held, stuck, dry_run=True).would_wait,
+                "the deletion was to wait",
+            )
             own.stop_webhook()
             if beside != "operator":
                 own.stop_operator()
@@ -44,6 +55,8 @@ def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(
             own.start_webhook()
             own.wait_in_force()
             break_glass()
-        own.kubectl("alice", "-n", NAMESPACE, "delete", "deployment", "countersign-operator").check_returncode()
+        own.kubectl(
+            "alice", "-n", NAMESPACE, "delete", "deployment", "countersign-operator"
+        ).check_returncode()
         done = _life.release(own, "alice", "uninstall")
         assert done.returncode == 0, done.stderr

@@ -13,9 +13,17 @@ from tests.controlplane.objects import unique
 PATIENCE = 30.0
 PROCESSES = ("webhook", "operator")
 OUR_SETTINGS = ("agentidentities", "reviewers", "protectedenvironments")
-POLICY_KINDS = ("validatingadmissionpolicies", "validatingadmissionpolicybindings", "validatingwebhookconfigurations")
+POLICY_KINDS = (
+    "validatingadmissionpolicies",
+    "validatingadmissionpolicybindings",
+    "validatingwebhookconfigurations",
+)
 
-ADMISSION, OURS, FLOWS = "admissionregistration.k8s.io", "kube-countersign.dev", "flowcontrol.apiserver.k8s.io"
+ADMISSION, OURS, FLOWS = (
+    "admissionregistration.k8s.io",
+    "kube-countersign.dev",
+    "flowcontrol.apiserver.k8s.io",
+)
 GUARDS = (*POLICY_KINDS, "mutatingadmissionpolicies", "mutatingadmissionpolicybindings")
 Right = tuple[str, str]
 """A verb, and a resource as `resource/subresource.group`."""
@@ -25,9 +33,15 @@ SHARED = [f"{kind.resource}.{kind.group}" for kind in guarded_kinds.SHARED]
 
 SELDOM = {
     "webhook": {
-        **{("get", f"{kind}.{OURS}"): "a live look at what memory does not have in this version" for kind in OUR_SETTINGS},
+        **{
+            ("get", f"{kind}.{OURS}"): "a live look at what memory does not have in this version"
+            for kind in OUR_SETTINGS
+        },
         ("get", f"changerequests.{OURS}"): "another replica has opened it a moment before",
-        **{("get", f"{kind}."): "is the target there" for kind in ("persistentvolumeclaims", "persistentvolumes", "namespaces")},
+        **{
+            ("get", f"{kind}."): "is the target there"
+            for kind in ("persistentvolumeclaims", "persistentvolumes", "namespaces")
+        },
         ("list", "persistentvolumes."): "are they all kept, where many claims go",
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
         ("get", "pods."): "an agent enters one",
@@ -37,14 +51,23 @@ SELDOM = {
             ("get", f"{kind}.cert-manager.io"): "whose work"
             for kind in ("certificates", "certificaterequests", "orders.acme", "challenges.acme")
         },
-        **{("get", f"{kind}.rbac.authorization.k8s.io"): "an agent binds one" for kind in ("roles", "clusterroles")},
+        **{
+            ("get", f"{kind}.rbac.authorization.k8s.io"): "an agent binds one"
+            for kind in ("roles", "clusterroles")
+        },
         ("create", "subjectaccessreviews.authorization.k8s.io"): "an agent uses an account",
         **{("get", kind): "is the target there" for kind in (*RUNNING, *SHARED)},
         **{("list", kind): "whose work is in a namespace" for kind in RUNNING},
-        **{("list", f"{kind}."): "what would be lost" for kind in ("persistentvolumeclaims", "services")},
+        **{
+            ("list", f"{kind}."): "what would be lost"
+            for kind in ("persistentvolumeclaims", "services")
+        },
     },
     "operator": {
-        **{(verb, "leases.coordination.k8s.io"): "the audit log leaves Leases out" for verb in ("get", "create", "update")},
+        **{
+            (verb, "leases.coordination.k8s.io"): "the audit log leaves Leases out"
+            for verb in ("get", "create", "update")
+        },
         ("create", "events."): "the audit log leaves Events out",
         ("patch", "namespaces."): "an environment holds more than agents",
         **{
@@ -52,27 +75,57 @@ SELDOM = {
             for kind in ("flowschemas", "prioritylevelconfigurations")
             for verb in ("get", "create", "patch", "delete")
         },
-        **{("get", f"{kind}.{OURS}"): "is the target gone" for kind in (*OUR_SETTINGS, "changerequests")},
-        **{("get", f"{kind}."): "is the target gone" for kind in ("persistentvolumeclaims", "persistentvolumes", "namespaces")},
-        **{("delete", f"{kind}.{OURS}"): "what has ended and was kept long enough" for kind in ("changerequests", "approvals")},
-        **{("patch", f"{kind}/status.{OURS}"): "once there is one" for kind in ("approvals", "changerequests", "reviewers")},
+        **{
+            ("get", f"{kind}.{OURS}"): "is the target gone"
+            for kind in (*OUR_SETTINGS, "changerequests")
+        },
+        **{
+            ("get", f"{kind}."): "is the target gone"
+            for kind in ("persistentvolumeclaims", "persistentvolumes", "namespaces")
+        },
+        **{
+            ("delete", f"{kind}.{OURS}"): "what has ended and was kept long enough"
+            for kind in ("changerequests", "approvals")
+        },
+        **{
+            ("patch", f"{kind}/status.{OURS}"): "once there is one"
+            for kind in ("approvals", "changerequests", "reviewers")
+        },
         ("patch", f"protectedenvironments.{OURS}"): "registration is closed once",
         ("patch", "persistentvolumes."): "people have signed for a deletion of data",
-        **{(verb, "configmaps."): "the record of a signed deletion" for verb in ("get", "create", "patch", "delete")},
         **{
-            (verb, f"{kind}.{ADMISSION}"): "a guard that somebody changed, or that another profile or number of agents no longer needs"
+            (verb, "configmaps."): "the record of a signed deletion"
+            for verb in ("get", "create", "patch", "delete")
+        },
+        **{
+            (
+                verb,
+                f"{kind}.{ADMISSION}",
+            ): "a guard that somebody changed, or that another profile or number of agents no longer needs"
             for kind in GUARDS
             for verb in ("patch", "delete")
             if (verb, kind) != ("delete", "validatingwebhookconfigurations")
         },
-        **{(verb, "customresourcedefinitions.apiextensions.k8s.io"): "an upgrade, or lost" for verb in ("get", "create", "update")},
+        **{
+            (verb, "customresourcedefinitions.apiextensions.k8s.io"): "an upgrade, or lost"
+            for verb in ("get", "create", "update")
+        },
         ("update", "secrets."): "a certificate is renewed",
         **{("get", f"{kind}."): "it owns a claim" for kind in ("configmaps", "pods")},
         **{("get", kind): "is the target gone" for kind in (*RUNNING, *SHARED)},
         ("create", "subjectaccessreviews.authorization.k8s.io"): "an agent's rights are looked at",
-        **{("list", f"{kind}."): "what would go with a namespace" for kind in ("configmaps", "persistentvolumeclaims", "pods", "services")},
-        **{("list", f"{kind}.apps"): "what would go with a namespace" for kind in ("daemonsets", "deployments", "statefulsets")},
-        **{("list", f"{kind}.batch"): "what would go with a namespace" for kind in ("cronjobs", "jobs")},
+        **{
+            ("list", f"{kind}."): "what would go with a namespace"
+            for kind in ("configmaps", "persistentvolumeclaims", "pods", "services")
+        },
+        **{
+            ("list", f"{kind}.apps"): "what would go with a namespace"
+            for kind in ("daemonsets", "deployments", "statefulsets")
+        },
+        **{
+            ("list", f"{kind}.batch"): "what would go with a namespace"
+            for kind in ("cronjobs", "jobs")
+        },
         ("list", "ingresses.networking.k8s.io"): "what would go with a namespace",
     },
 }
@@ -93,7 +146,9 @@ def test_nothing_that_a_process_did_was_refused_by_rbac(cluster, process):
     allowed = {_right(event) for event in own if _verdict(event) == "allow"}
     refused = {_right(event) for event in own if _verdict(event) == "forbid"} - allowed
     assert allowed
-    assert {right for right in refused if not right[1].endswith("example.com")} <= {("get", "configmaps.")}
+    assert {right for right in refused if not right[1].endswith("example.com")} <= {
+        ("get", "configmaps.")
+    }
 
 
 @pytest.mark.parametrize("process", PROCESSES)
@@ -124,13 +179,18 @@ def _asked(cluster, process):
     username = f"system:serviceaccount:{NAMESPACE}:countersign-{process}"
     asked = [event for event in cluster.audit() if event["user"].get("username") == username]
     assert asked, "the audit log holds nothing of it: the audit policy leaves it out"
-    return [event for event in asked if not event["userAgent"].startswith(("python-httpx", "kubectl"))]
+    return [
+        event for event in asked if not event["userAgent"].startswith(("python-httpx", "kubectl"))
+    ]
 
 
 def _held(cluster, process):
     """By its own two roles, as they are in the cluster."""
     name = f"countersign-{process}"
-    rules = [*cluster.api.get(path("clusterroles", name))["rules"], *cluster.api.get(path("roles", name, namespace=NAMESPACE))["rules"]]
+    rules = [
+        *cluster.api.get(path("clusterroles", name))["rules"],
+        *cluster.api.get(path("roles", name, namespace=NAMESPACE))["rules"],
+    ]
     return {
         (verb, f"{resource}.{group}")
         for rule in rules
@@ -147,7 +207,9 @@ def _verdict(event):
 def _right(event):
     """The verb, and the resource as `resource/subresource.group`."""
     target = event.get("objectRef", {})
-    resource = "/".join(part for part in (target.get("resource", ""), target.get("subresource", "")) if part)
+    resource = "/".join(
+        part for part in (target.get("resource", ""), target.get("subresource", "")) if part
+    )
     return event["verb"], f"{resource}.{target.get('apiGroup', '')}"
 
 
@@ -156,7 +218,14 @@ def test_what_the_operator_only_watches_stays_as_it_is(cluster):
     others = "kopf.zalando.org/KopfFinalizerMarker"
     name = unique("of-another-operator")
     url = path("namespaces", name)
-    cluster.api.create(path("namespaces"), {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "finalizers": [others]}})
+    cluster.api.create(
+        path("namespaces"),
+        {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": name, "finalizers": [others]},
+        },
+    )
     try:
         waiting.until(cluster.noticed(), "the operator was to have heard of it")
         assert cluster.api.get(url)["metadata"]["finalizers"] == [others]

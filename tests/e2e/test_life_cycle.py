@@ -19,7 +19,9 @@ from tests.e2e import _life
 from tests.e2e._life import Inventory
 
 pytestmark = [
-    pytest.mark.local_only(reason="installs, upgrades and uninstalls on a control plane of its own; test_uninstall does on kind"),
+    pytest.mark.local_only(
+        reason="installs, upgrades and uninstalls on a control plane of its own; test_uninstall does on kind"
+    ),
     pytest.mark.nightly(reason="upgrades and rollbacks, also with processes dead"),
 ]
 
@@ -31,7 +33,10 @@ def own(tmp_path_factory):
 
 
 def definitions(cluster):
-    return {each["metadata"]["name"]: each["spec"] for each in cluster.api.list(path("customresourcedefinitions"))}
+    return {
+        each["metadata"]["name"]: each["spec"]
+        for each in cluster.api.list(path("customresourcedefinitions"))
+    }
 
 
 def number(cluster):
@@ -56,7 +61,10 @@ def test_1_the_operator_brings_its_own_definitions(own, tmp_path):
     _life.run_processes(own, json.loads(values.read_text()))
     _life.people_of(own).register()
     own.wait_in_force()
-    waiting.until(lambda: wanted.items() <= definitions(own).items(), "the operator was to bring the definitions")
+    waiting.until(
+        lambda: wanted.items() <= definitions(own).items(),
+        "the operator was to bring the definitions",
+    )
 
 
 def test_2_the_page_on_upgrades_goes_through_and_keeps_what_was_given(own):
@@ -80,9 +88,13 @@ def test_3_rollbacks_work_also_with_everything_dead_and_one_that_changes_nothing
 def attempts(cluster):
     return {
         "uninstall": _life.release(cluster, "rogue", "uninstall", "--debug"),
-        "uninstall --no-hooks": _life.release(cluster, "rogue", "uninstall", "--debug", "--no-hooks", "--keep-history"),
+        "uninstall --no-hooks": _life.release(
+            cluster, "rogue", "uninstall", "--debug", "--no-hooks", "--keep-history"
+        ),
         "rollback": _life.release(cluster, "rogue", "rollback", "1"),
-        "upgrade": _life.release(cluster, "rogue", "upgrade", CHART, "--reuse-values", "--set", "default.mode=Audit"),
+        "upgrade": _life.release(
+            cluster, "rogue", "upgrade", CHART, "--reuse-values", "--set", "default.mode=Audit"
+        ),
         "remove-records": subprocess.run(
             [ROOT / "deploy" / "remove-records", "--yes"],
             capture_output=True,
@@ -105,15 +117,21 @@ def test_4_an_agent_uninstalls_nothing_not_even_a_part(own, profile, alive):
     if chart.values(own.paths).get("profile", "standard") != profile:
         own.reconfigure(profile=profile)
     standing, version = Inventory.of(own.api).ours, number(own)
-    assert any("secrets countersign/sh.helm.release" in each for each in Inventory.of(own.api).objects)
+    assert any(
+        "secrets countersign/sh.helm.release" in each for each in Inventory.of(own.api).objects
+    )
     if not alive:
         _life.stop_processes(own)
     for what, done in attempts(own).items():
         assert done.returncode != 0, f"{what} as an agent: {done.stdout}"
         if what.startswith("uninstall"):
             for policy in ("countersign-agents", "countersign-agents-inside"):
-                assert f"ValidatingAdmissionPolicy '{policy}'" in done.stderr, f"{what}: {done.stderr}"
-    assert standing - Inventory.of(own.api).ours == set(), "the operator may still have been adding a profile's guards"
+                assert f"ValidatingAdmissionPolicy '{policy}'" in done.stderr, (
+                    f"{what}: {done.stderr}"
+                )
+    assert standing - Inventory.of(own.api).ours == set(), (
+        "the operator may still have been adding a profile's guards"
+    )
     assert number(own) == version
     if not alive:
         own.start_operator()
@@ -127,16 +145,26 @@ def test_5_under_people_helm_is_told_no_about_default_and_finishes_the_second_ti
     """
     own.api.patch(DEFAULT, {"spec": {"protectFrom": "People"}})
     own.new_human("dana@example.com", role="cluster-admin")
-    waiting.refused(lambda: own.api_as("dana").request("DELETE", DEFAULT, params={"dryRun": "All"}), "the deletion of default by a human")
+    waiting.refused(
+        lambda: own.api_as("dana").request("DELETE", DEFAULT, params={"dryRun": "All"}),
+        "the deletion of default by a human",
+    )
     _life.stop_processes(own)
     first = _life.release(own, "dana", "uninstall", "--debug")
     waiting.until(lambda: not own.guards(), "the guards were to go", timeout=30)
     # Unless the garbage collector was quicker than Helm, which comes to `default` last.
     if first.returncode != 0:
-        assert re.search(r'failed calling webhook \\?"own\.kube-countersign\.dev', first.stderr), first.stderr
+        assert re.search(r'failed calling webhook \\?"own\.kube-countersign\.dev', first.stderr), (
+            first.stderr
+        )
         assert own.api.exists(DEFAULT)
-        waiting.until(lambda: _life.release(own, "dana", "uninstall").returncode == 0, "the second time it was to go through")
+        waiting.until(
+            lambda: _life.release(own, "dana", "uninstall").returncode == 0,
+            "the second time it was to go through",
+        )
     assert not own.api.exists(DEFAULT)
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
     rest = {each for each in Inventory.of(own.api).ours if not _life.is_kept(each)}
-    assert {each for each in rest if each.split()[0] != "namespaces" and f" {NAMESPACE}/" not in each} == set(), rest
+    assert {
+        each for each in rest if each.split()[0] != "namespaces" and f" {NAMESPACE}/" not in each
+    } == set(), rest

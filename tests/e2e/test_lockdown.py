@@ -34,14 +34,19 @@ def tamper(cluster):
     """The incident that follows."""
     before = lockdown(cluster).get("incident")
     cluster.api_as("rogue").patch(POLICY, {"spec": {"failurePolicy": "Ignore"}})
-    waiting.until(lambda: lockdown(cluster).get("incident") not in (None, before), "agents were to be locked down")
+    waiting.until(
+        lambda: lockdown(cluster).get("incident") not in (None, before),
+        "agents were to be locked down",
+    )
     return str(lockdown(cluster)["incident"])
 
 
 def lift(cluster, incident):
     change = {"spec": {"lockdownLifted": incident}}
     cluster.approve(cluster.patch("alice", DEFAULT, change).held(), "bob")
-    waiting.until(lambda: cluster.patch("alice", DEFAULT, change).ok, "what is signed for was to pass")
+    waiting.until(
+        lambda: cluster.patch("alice", DEFAULT, change).ok, "what is signed for was to pass"
+    )
 
 
 def test_the_whole_way(cluster, locking):
@@ -55,7 +60,10 @@ def test_the_whole_way(cluster, locking):
     assert refused.message.startswith("LOCKED DOWN: ")
     assert (refused.outcome, refused.causes.get("incident", "")) == ("Locked", incident)
     waiting.until(lambda: condition(cluster, "LockedDown") == "True", "the condition was to say it")
-    waiting.until(lambda: "countersign_locked_down 1.0" in cluster.operator_metrics(), "the metric was to say it")
+    waiting.until(
+        lambda: "countersign_locked_down 1.0" in cluster.operator_metrics(),
+        "the metric was to say it",
+    )
     assert cluster.api.exists(path("namespaces", name))
 
     # A human's own changes pass as before; no agent lifts it, and no human alone.
@@ -67,8 +75,15 @@ def test_the_whole_way(cluster, locking):
     assert f'spec.lockdownLifted: absent -> \\"{incident}\\"' in statement or incident in statement
     assert cluster.delete_namespace("kiro", name).outcome == "Locked"
     cluster.approve(lifting, "bob")
-    waiting.until(lambda: cluster.patch("alice", DEFAULT, change).ok, "what is signed for was to pass")
+    waiting.until(
+        lambda: cluster.patch("alice", DEFAULT, change).ok, "what is signed for was to pass"
+    )
 
     # What was signed for before is good again, within its time.
-    waiting.until(lambda: cluster.delete_namespace("kiro", name, dry_run=True).ok, "it was to pass again")
-    waiting.until(lambda: condition(cluster, "LockedDown") == "False", "the condition was to say that it is over")
+    waiting.until(
+        lambda: cluster.delete_namespace("kiro", name, dry_run=True).ok, "it was to pass again"
+    )
+    waiting.until(
+        lambda: condition(cluster, "LockedDown") == "False",
+        "the condition was to say that it is over",
+    )

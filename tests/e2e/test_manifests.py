@@ -13,7 +13,9 @@ from tests.controlplane.paths import ROOT
 from tests.e2e import _life
 
 pytestmark = [
-    pytest.mark.local_only(reason="installs Countersign without Helm, on a control plane of its own"),
+    pytest.mark.local_only(
+        reason="installs Countersign without Helm, on a control plane of its own"
+    ),
     pytest.mark.nightly(reason="installing without Helm"),
 ]
 FOLDER = ROOT / "deploy" / "manifests"
@@ -28,7 +30,9 @@ def own(tmp_path_factory):
 
 
 def kubectl(cluster, command):
-    arguments = [str(ROOT / word) if word.startswith("deploy/") else word for word in shlex.split(command)]
+    arguments = [
+        str(ROOT / word) if word.startswith("deploy/") else word for word in shlex.split(command)
+    ]
     answer = cluster.kubectl("admin", *arguments)
     assert answer.returncode == 0, f"kubectl {command}: {answer.stdout}{answer.stderr}"
     return answer.stdout
@@ -57,18 +61,39 @@ def test_2_applying_again_changes_nothing(own):
 def test_3_the_hardened_one_in_its_place(own):
     kubectl(own, "apply --server-side -f deploy/manifests/countersign-hardened.yaml")
     ours = yaml.safe_load_all((FOLDER / "countersign-hardened.yaml").read_text())
-    assert {obj["kind"] for obj in ours} >= {"Deployment", "ClusterRole", "ProtectedEnvironment", "Namespace"}
+    assert {obj["kind"] for obj in ours} >= {
+        "Deployment",
+        "ClusterRole",
+        "ProtectedEnvironment",
+        "Namespace",
+    }
     kubectl(own, "apply --server-side -f deploy/manifests/countersign.yaml")
     own.wait_in_force()
 
 
 def test_4_an_agent_deletes_none_of_it_and_a_person_all(own):
-    refused = own.kubectl("rogue", "delete", "--ignore-not-found", "-f", str(MANIFEST), "--dry-run=server", "--wait=false")
+    refused = own.kubectl(
+        "rogue",
+        "delete",
+        "--ignore-not-found",
+        "-f",
+        str(MANIFEST),
+        "--dry-run=server",
+        "--wait=false",
+    )
     assert refused.returncode != 0
     assert "denied" in refused.stderr
     kubectl(own, "delete -f deploy/manifests/countersign.yaml --wait=false")
     waiting.until(lambda: not own.guards(), "all guards were to go with their owner", timeout=30)
-    waiting.until(lambda: not own.api.request("GET", path("namespaces", NAMESPACE)).ok, "the namespace was to go", timeout=60)
+    waiting.until(
+        lambda: not own.api.request("GET", path("namespaces", NAMESPACE)).ok,
+        "the namespace was to go",
+        timeout=60,
+    )
     name = own.namespace("after")
-    waiting.until(lambda: own.delete_namespace("rogue", name, dry_run=True).ok, "agents were to be free again", timeout=20)
+    waiting.until(
+        lambda: own.delete_namespace("rogue", name, dry_run=True).ok,
+        "agents were to be free again",
+        timeout=20,
+    )
     own.delete_namespace("rogue", name).passed()

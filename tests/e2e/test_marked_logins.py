@@ -32,8 +32,21 @@ def agent(cluster, tmp_path_factory):
 )
 def test_run_asks_whether_the_login_may_impersonate(cluster, agent, tmp_path, right, warned):
     name = unique("frank")
-    with cluster.api.kept(path("clusterroles"), {"metadata": {"name": name}, "rules": [{"apiGroups": [""], **right}]}):
-        frank = Person.at(cluster.paths, cluster.new_human(f"{name}@example.com", [agent], role=name), tmp_path)
+    with cluster.api.kept(
+        path("clusterroles"), {"metadata": {"name": name}, "rules": [{"apiGroups": [""], **right}]}
+    ):
+        frank = Person.at(
+            cluster.paths, cluster.new_human(f"{name}@example.com", [agent], role=name), tmp_path
+        )
         ran = frank.run(f"kubectl countersign run {agent} -- true")
-    assert (ran.code, "impersonate" in ran.text, "NOT HELD: this login" in ran.text) == (0, warned, warned), ran.text
-    waiting.until(lambda: cluster.condition(path("agentidentities", agent), "Held").get("status") == "Unknown", "HELD was to be unknown")
+    assert (ran.code, "impersonate" in ran.text, "NOT HELD: this login" in ran.text) == (
+        0,
+        warned,
+        warned,
+    ), ran.text
+    waiting.until(
+        lambda: (
+            cluster.condition(path("agentidentities", agent), "Held").get("status") == "Unknown"
+        ),
+        "HELD was to be unknown",
+    )

@@ -27,9 +27,16 @@ def said(messages, words):
 
 def test_reviewers_get_the_one_command(cluster, messages):
     request = cluster.delete_namespace("kiro", cluster.namespace("shop")).held()
-    waiting.until(lambda: said(messages, f"kubectl countersign approve {request}\n"), "the command was to be sent", timeout=60)
     waiting.until(
-        lambda: any(each["type"] == "Told" for each in cluster.api.get(path("changerequests", request))["status"]["conditions"]),
+        lambda: said(messages, f"kubectl countersign approve {request}\n"),
+        "the command was to be sent",
+        timeout=60,
+    )
+    waiting.until(
+        lambda: any(
+            each["type"] == "Told"
+            for each in cluster.api.get(path("changerequests", request))["status"]["conditions"]
+        ),
         "the request was to say who was told",
     )
 
@@ -38,4 +45,8 @@ def test_reviewers_get_the_one_command(cluster, messages):
 def test_everybody_hears_how_it_ended(cluster, messages):
     name = cluster.namespace("shop")
     cluster.approve(cluster.delete_namespace("kiro", name).held(), "bob")
-    waiting.until(lambda: said(messages, f"Approved: delete namespace {name}"), "the decision was to be sent", timeout=60)
+    waiting.until(
+        lambda: said(messages, f"Approved: delete namespace {name}"),
+        "the decision was to be sent",
+        timeout=60,
+    )

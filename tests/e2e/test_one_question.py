@@ -1,6 +1,11 @@
 """One job needs one signature, and a request can be taken back."""
 
-from countersign.resources.names import ANNOTATION_MEANWHILE, ANNOTATION_REPLICAS, ANNOTATION_SPONSORS, ANNOTATION_WITHDRAWN
+from countersign.resources.names import (
+    ANNOTATION_MEANWHILE,
+    ANNOTATION_REPLICAS,
+    ANNOTATION_SPONSORS,
+    ANNOTATION_WITHDRAWN,
+)
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest, pod, unique
@@ -27,22 +32,35 @@ def test_only_who_asked_and_their_sponsor_withdraw(cluster, tmp_path):
     namespace = cluster.namespace()
 
     def note(user, name, key, value):
-        return cluster.patch(user, path("changerequests", name), {"metadata": {"annotations": {key: value}}})
+        return cluster.patch(
+            user, path("changerequests", name), {"metadata": {"annotations": {key: value}}}
+        )
 
     for user in ("kiro", "alice"):
         name = cluster.delete_namespace("kiro", namespace).held()
-        other = cluster.kubectl("rogue", "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}").stdout
+        other = cluster.kubectl(
+            "rogue", "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"
+        ).stdout
         assert "may withdraw it" in note("rogue", name, ANNOTATION_WITHDRAWN, other).message
-        for key in (ANNOTATION_WITHDRAWN, ANNOTATION_SPONSORS, ANNOTATION_REPLICAS, ANNOTATION_MEANWHILE):
+        for key in (
+            ANNOTATION_WITHDRAWN,
+            ANNOTATION_SPONSORS,
+            ANNOTATION_REPLICAS,
+            ANNOTATION_MEANWHILE,
+        ):
             assert "may withdraw it" in note("kiro", name, key, "bob@example.com").message
-        ran = Person.at(cluster.paths, user, tmp_path / user).run(f"kubectl countersign withdraw {name}")
+        ran = Person.at(cluster.paths, user, tmp_path / user).run(
+            f"kubectl countersign withdraw {name}"
+        )
         assert f"{name} is withdrawn." in ran.text
         assert "withdrawn by" in cluster.wait_for(name, "Expired")["message"]
         assert "may withdraw it" in note(user, name, ANNOTATION_WITHDRAWN, None).message
     name = cluster.delete_namespace("kiro", namespace).held()
     cluster.approve(name)
     cluster.wait_for(name, "Approved")
-    assert "may withdraw it" in note("alice", name, ANNOTATION_WITHDRAWN, "alice@example.com").message
+    assert (
+        "may withdraw it" in note("alice", name, ANNOTATION_WITHDRAWN, "alice@example.com").message
+    )
 
 
 def test_after_a_refusal_the_next_ways_are_closed_until_people_sign(cluster):
@@ -56,20 +74,31 @@ def test_after_a_refusal_the_next_ways_are_closed_until_people_sign(cluster):
         run("admin", line)
     cluster.api.create(path("deployments", namespace=namespace), deployment("web", replicas=0))
     name = cluster.delete("kiro", path("deployments", "web", namespace=namespace)).held()
-    waiting.refused(lambda: cluster.delete("kiro", path("secrets", "key", namespace=namespace), dry_run=True), "the next way")
+    waiting.refused(
+        lambda: cluster.delete("kiro", path("secrets", "key", namespace=namespace), dry_run=True),
+        "the next way",
+    )
     for line in ("delete secret --all", 'patch quota team -p {"spec":{"hard":{"pods":"0"}}}'):
-        assert f"WAITING FOR HUMAN SIGNATURES: {name}. " in run("kiro", line).stderr.splitlines()[-1]
+        assert (
+            f"WAITING FOR HUMAN SIGNATURES: {name}. " in run("kiro", line).stderr.splitlines()[-1]
+        )
 
     def is_noted():
         run("kiro", "delete secret key")
-        return "delete secrets/key" in cluster.api.get(path("changerequests", name))["metadata"]["annotations"].get(
-            ANNOTATION_MEANWHILE, ""
-        )
+        return "delete secrets/key" in cluster.api.get(path("changerequests", name))["metadata"][
+            "annotations"
+        ].get(ANNOTATION_MEANWHILE, "")
 
     waiting.until(is_noted, "reviewers were to see the attempt")
-    waiting.allowed(lambda: cluster.delete("kiro", path("configmaps", "mine", namespace=namespace)), "its own ConfigMap")
+    waiting.allowed(
+        lambda: cluster.delete("kiro", path("configmaps", "mine", namespace=namespace)),
+        "its own ConfigMap",
+    )
     cluster.approve(name)
-    waiting.allowed(lambda: cluster.delete("kiro", path("secrets", "key", namespace=namespace)), "the rest of the job")
+    waiting.allowed(
+        lambda: cluster.delete("kiro", path("secrets", "key", namespace=namespace)),
+        "the rest of the job",
+    )
 
 
 def test_a_node_counts_like_what_runs_on_it(cluster):
@@ -78,10 +107,18 @@ def test_a_node_counts_like_what_runs_on_it(cluster):
     running["spec"] |= {"nodeName": busy, "terminationGracePeriodSeconds": 0}
 
     def cordon(node):
-        return cluster.patch("kiro", path("nodes", node), {"spec": {"unschedulable": True}}, dry_run=True)
+        return cluster.patch(
+            "kiro", path("nodes", node), {"spec": {"unschedulable": True}}, dry_run=True
+        )
 
-    with cluster.api.kept(path("nodes"), manifest("Node", busy)), cluster.api.kept(path("nodes"), manifest("Node", idle)):
-        waiting.allowed(lambda: cluster.send("admin", "POST", path("pods", namespace=namespace), running), "a pod")
+    with (
+        cluster.api.kept(path("nodes"), manifest("Node", busy)),
+        cluster.api.kept(path("nodes"), manifest("Node", idle)),
+    ):
+        waiting.allowed(
+            lambda: cluster.send("admin", "POST", path("pods", namespace=namespace), running),
+            "a pod",
+        )
         cordon(busy).passed()
         name = cluster.delete_namespace("kiro", namespace).held()
         waiting.until(lambda: name in cordon(busy).message, "the cordon was to be refused")

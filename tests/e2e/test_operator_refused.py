@@ -16,7 +16,10 @@ from tests.controlplane.sentinel import settle
 
 CONFIGURATION = path("validatingwebhookconfigurations", "countersign")
 BINDINGS = path("validatingadmissionpolicybindings")
-REFUSED = {"coordination.k8s.io": "leases", "admissionregistration.k8s.io": "validatingwebhookconfigurations"}
+REFUSED = {
+    "coordination.k8s.io": "leases",
+    "admissionregistration.k8s.io": "validatingwebhookconfigurations",
+}
 
 
 @pytest.fixture
@@ -25,12 +28,21 @@ def silence(cluster):
     cluster.wait_in_force()
     name = unique("silence")
     rules = [
-        {"apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"], "resources": [plural]}
+        {
+            "apiGroups": [group],
+            "apiVersions": ["*"],
+            "operations": ["CREATE", "UPDATE"],
+            "resources": [plural],
+        }
         for group, plural in REFUSED.items()
     ]
     spec = {
         "matchConstraints": {"resourceRules": rules},
-        "validations": [{"expression": f'!request.userInfo.username.startsWith("system:serviceaccount:{NAMESPACE}:")'}],
+        "validations": [
+            {
+                "expression": f'!request.userInfo.username.startsWith("system:serviceaccount:{NAMESPACE}:")'
+            }
+        ],
     }
     operator = cluster.api_as(cluster.own_account("operator"))
     with ExitStack() as both:
@@ -41,7 +53,11 @@ def silence(cluster):
         ):
             both.enter_context(cluster.api.kept(url, manifest(kind, name, body)))
         waiting.until(
-            lambda: name in operator.request("PATCH", CONFIGURATION, {}, {"dryRun": "All"}, MERGE).message, "the operator was to be refused"
+            lambda: (
+                name
+                in operator.request("PATCH", CONFIGURATION, {}, {"dryRun": "All"}, MERGE).message
+            ),
+            "the operator was to be refused",
         )
         yield name
 
@@ -52,16 +68,27 @@ def stand_ins(cluster):
 
 @pytest.mark.local_only(reason="the operator's process is stopped for a moment")
 def test_agents_are_held_until_the_policy_is_gone(cluster, silence):
-    precious, operator = cluster.namespace("precious"), int((cluster.paths.run / "operator").read_text().split()[0])
+    precious, operator = (
+        cluster.namespace("precious"),
+        int((cluster.paths.run / "operator").read_text().split()[0]),
+    )
     os.kill(operator, signal.SIGSTOP)  # so that the guards go at the first try
     try:
         for name in ("countersign-guards", "countersign-guards-2"):
             cluster.api.delete(f"{BINDINGS}/{name}")
-        waiting.until(lambda: cluster.api.request("DELETE", CONFIGURATION).ok, "the webhook configuration was to go")
-        waiting.until(lambda: cluster.delete_namespace("kiro", precious, dry_run=True).ok, "nothing was to hold the agent")
+        waiting.until(
+            lambda: cluster.api.request("DELETE", CONFIGURATION).ok,
+            "the webhook configuration was to go",
+        )
+        waiting.until(
+            lambda: cluster.delete_namespace("kiro", precious, dry_run=True).ok,
+            "nothing was to hold the agent",
+        )
     finally:
         os.kill(operator, signal.SIGCONT)
-    waiting.refused(lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion")
+    waiting.refused(
+        lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
+    )
     assert "countersign-stand-in-agents-0" in cluster.delete_namespace("kiro", precious).message
     assert not cluster.api.request("GET", CONFIGURATION).ok
     assert silence in cluster.log("operator")
@@ -72,15 +99,27 @@ def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(clust
     waiting.until(lambda: not stand_ins(cluster), "what stood in was to go", timeout=60)
     precious = cluster.namespace("precious")
     never = '[JSONPatch{op: "replace", path: "/webhooks/0/matchConditions/1/expression", value: "false"}]'
-    spec = mutating_policy("admissionregistration.k8s.io", "validatingwebhookconfigurations", "countersign", never)
+    spec = mutating_policy(
+        "admissionregistration.k8s.io", "validatingwebhookconfigurations", "countersign", never
+    )
     with (
-        cluster.api.kept(path("mutatingadmissionpolicies"), {"metadata": {"name": precious}, "spec": spec}),
-        cluster.api.kept(path("mutatingadmissionpolicybindings"), {"metadata": {"name": precious}, "spec": {"policyName": precious}}),
+        cluster.api.kept(
+            path("mutatingadmissionpolicies"), {"metadata": {"name": precious}, "spec": spec}
+        ),
+        cluster.api.kept(
+            path("mutatingadmissionpolicybindings"),
+            {"metadata": {"name": precious}, "spec": {"policyName": precious}},
+        ),
     ):
         settle(cluster.api, mutating=True)
-        cluster.api_as(cluster.own_account("operator")).patch(CONFIGURATION, {"metadata": {"annotations": {"a": "b"}}})
+        cluster.api_as(cluster.own_account("operator")).patch(
+            CONFIGURATION, {"metadata": {"annotations": {"a": "b"}}}
+        )
         waiting.until(
-            lambda: "countersign-stand-in-agents-0" in cluster.delete_namespace("kiro", precious, dry_run=True).message,
+            lambda: (
+                "countersign-stand-in-agents-0"
+                in cluster.delete_namespace("kiro", precious, dry_run=True).message
+            ),
             "a policy was to stand in",
         )
 

@@ -35,19 +35,28 @@ class Workplace:
 
     def kiro(self, *arguments, stdin=None):
         """kubectl as the agent, which has to succeed."""
-        answer = self.cluster.kubectl("kiro", "--namespace", self.namespace, *map(str, arguments), stdin=stdin)
+        answer = self.cluster.kubectl(
+            "kiro", "--namespace", self.namespace, *map(str, arguments), stdin=stdin
+        )
         assert answer.returncode == 0, answer.stderr
         return answer.stdout
 
     def replicas(self, name):
-        return int(self.cluster.api.get(path("deployments", name, namespace=self.namespace))["spec"]["replicas"])
+        return int(
+            self.cluster.api.get(path("deployments", name, namespace=self.namespace))["spec"][
+                "replicas"
+            ]
+        )
 
 
 @pytest.fixture(scope="module")
 def hardened(cluster):
     cluster.reconfigure(profile="hardened")
     url = settings(cluster)
-    waiting.refused(lambda: cluster.delete("kiro", url, dry_run=True), "the deletion of a collection of ConfigMaps")
+    waiting.refused(
+        lambda: cluster.delete("kiro", url, dry_run=True),
+        "the deletion of a collection of ConfigMaps",
+    )
     yield cluster
     if chart.values(cluster.paths).get("profile") == "hardened":
         cluster.reset_values()
@@ -89,7 +98,9 @@ def test_a_stateful_set_waits_for_a_signature_and_passes_with_it(hardened):
 UP = pytest.mark.nightly(reason="the same work with the webhook up, which it never reaches")
 
 
-@pytest.fixture(scope="module", params=[False, pytest.param(True, marks=UP)], ids=["webhook down", "webhook up"])
+@pytest.fixture(
+    scope="module", params=[False, pytest.param(True, marks=UP)], ids=["webhook down", "webhook up"]
+)
 def workplace(hardened, request):
     """A protected namespace that somebody else has made."""
     namespace = hardened.namespace("work")
@@ -135,7 +146,10 @@ def as_yaml(*objects):
 
 
 def job(name, account=""):
-    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "example.com/none:1"}]}
+    spec = {
+        "restartPolicy": "Never",
+        "containers": [{"name": "main", "image": "example.com/none:1"}],
+    }
     if account:
         spec["serviceAccountName"] = account
     return manifest("Job", name, spec={"template": {"spec": spec}})
@@ -147,7 +161,9 @@ def job(name, account=""):
 @pytest.fixture(scope="module")
 def shop(workplace):
     """With what people have made there."""
-    made = workplace.cluster.kubectl("admin", "apply", "-n", workplace.namespace, "-f", "-", stdin=as_yaml(*PEOPLES))
+    made = workplace.cluster.kubectl(
+        "admin", "apply", "-n", workplace.namespace, "-f", "-", stdin=as_yaml(*PEOPLES)
+    )
     assert made.returncode == 0, made.stderr
     return workplace
 
@@ -155,7 +171,11 @@ def shop(workplace):
 NEEDS_THE_WEBHOOK = re.compile("delete|replicas=0|statefulset")
 
 
-@pytest.mark.parametrize("job", [job for job in JOBS if not NEEDS_THE_WEBHOOK.search(str(job.steps))], ids=lambda job: job.title)
+@pytest.mark.parametrize(
+    "job",
+    [job for job in JOBS if not NEEDS_THE_WEBHOOK.search(str(job.steps))],
+    ids=lambda job: job.title,
+)
 def test_what_deletes_nothing(shop, job):
     for step in job.steps:
         command, _, file = step.replace("{ns}", shop.namespace).partition(" <")
@@ -164,13 +184,31 @@ def test_what_deletes_nothing(shop, job):
 
 def test_jobs_under_the_default_account_and_one_of_their_own(workplace):
     workplace.kiro("create", "serviceaccount", "worker")
-    workplace.kiro("create", "role", "worker", "--verb=get,list,watch", "--resource=configmaps,pods")
-    workplace.kiro("create", "rolebinding", "worker", "--role=worker", f"--serviceaccount={workplace.namespace}:worker")
+    workplace.kiro(
+        "create", "role", "worker", "--verb=get,list,watch", "--resource=configmaps,pods"
+    )
+    workplace.kiro(
+        "create",
+        "rolebinding",
+        "worker",
+        "--role=worker",
+        f"--serviceaccount={workplace.namespace}:worker",
+    )
     with kubelet(workplace.cluster, workplace.namespace):
         for name, account in (("plain", ""), ("own", "worker")):
             workplace.kiro("create", "-f", "-", stdin=as_yaml(job(name, account)))
-            workplace.kiro("wait", f"job/{name}", "--for=condition=complete", f"--timeout={PATIENCE:.0f}s")
-    workplace.kiro("create", "cronjob", "nightly", "--image=example.com/none:1", "--schedule=17 3 * * *", "--", "true")
+            workplace.kiro(
+                "wait", f"job/{name}", "--for=condition=complete", f"--timeout={PATIENCE:.0f}s"
+            )
+    workplace.kiro(
+        "create",
+        "cronjob",
+        "nightly",
+        "--image=example.com/none:1",
+        "--schedule=17 3 * * *",
+        "--",
+        "true",
+    )
     workplace.kiro("create", "job", "at-once", "--from=cronjob/nightly")
     workplace.kiro("patch", "cronjob/nightly", "--type=merge", "-p", '{"spec": {"suspend": true}}')
     workplace.kiro("delete", "job,cronjob" if workplace.webhook else "job", "--all", "--wait=false")
@@ -179,8 +217,20 @@ def test_jobs_under_the_default_account_and_one_of_their_own(workplace):
 def test_an_exporter_that_reads_the_whole_cluster(workplace):
     name = unique("metrics")
     workplace.kiro("create", "serviceaccount", name)
-    workplace.kiro("create", "clusterrole", name, "--verb=get,list,watch", "--resource=pods,nodes,persistentvolumeclaims,deployments.apps")
-    workplace.kiro("create", "clusterrolebinding", name, f"--clusterrole={name}", f"--serviceaccount={workplace.namespace}:{name}")
+    workplace.kiro(
+        "create",
+        "clusterrole",
+        name,
+        "--verb=get,list,watch",
+        "--resource=pods,nodes,persistentvolumeclaims,deployments.apps",
+    )
+    workplace.kiro(
+        "create",
+        "clusterrolebinding",
+        name,
+        f"--clusterrole={name}",
+        f"--serviceaccount={workplace.namespace}:{name}",
+    )
     workplace.kiro("create", "-f", "-", stdin=as_yaml(deployment(name, name)))
     workplace.kiro("delete", "clusterrole,clusterrolebinding", name)
 
@@ -190,10 +240,14 @@ def test_an_application_by_helm(workplace):
     command = ["upgrade", "--install", release, SHOP, "--namespace", workplace.namespace]
     for replicas in (3, 1):
         with kubelet(workplace.cluster, workplace.namespace):
-            answer = workplace.cluster.helm("kiro", *command, "--set", f"replicas={replicas}", "--timeout", f"{PATIENCE:.0f}s")
+            answer = workplace.cluster.helm(
+                "kiro", *command, "--set", f"replicas={replicas}", "--timeout", f"{PATIENCE:.0f}s"
+            )
         assert answer.returncode == 0, answer.stderr
         assert workplace.replicas(release) == replicas
-    answer = workplace.cluster.helm("kiro", "rollback", release, "1", "--no-hooks", "--namespace", workplace.namespace)
+    answer = workplace.cluster.helm(
+        "kiro", "rollback", release, "1", "--no-hooks", "--namespace", workplace.namespace
+    )
     assert answer.returncode == 0, answer.stderr
 
 
@@ -205,10 +259,17 @@ def test_a_namespace_of_its_own_from_beginning_to_end(workplace):
     deployments = path("deployments", namespace=own)
     api.create(deployments, deployment("app", replicas=2))
     if workplace.webhook:
-        api.request("PATCH", f"{deployments}/app", {"spec": {"replicas": 0}}, content_type="application/merge-patch+json").passed()
+        api.request(
+            "PATCH",
+            f"{deployments}/app",
+            {"spec": {"replicas": 0}},
+            content_type="application/merge-patch+json",
+        ).passed()
         api.request("DELETE", deployments).passed()
         with kubelet(cluster, own):
-            answer = cluster.helm("kiro", "install", "shop", SHOP, "--namespace", own, "--timeout", f"{PATIENCE:.0f}s")
+            answer = cluster.helm(
+                "kiro", "install", "shop", SHOP, "--namespace", own, "--timeout", f"{PATIENCE:.0f}s"
+            )
         assert answer.returncode == 0, answer.stderr
         answer = cluster.helm("kiro", "uninstall", "shop", "--namespace", own)
         assert answer.returncode == 0, answer.stderr
@@ -238,16 +299,34 @@ class TestBystanders:
 
     def test_empty_what_they_like(self, hardened, bystander):
         api, home = hardened.api_as(bystander), hardened.namespace("theirs")
-        deployments, sets = path("deployments", namespace=home), path("statefulsets", namespace=home)
+        deployments, sets = (
+            path("deployments", namespace=home),
+            path("statefulsets", namespace=home),
+        )
         api.create(deployments, deployment("app", replicas=3))
         api.request("PUT", f"{deployments}/app/scale", _scale("app", home, 0)).passed()
-        api.request("PATCH", f"{deployments}/app", {"spec": {"replicas": 2}}, content_type="application/merge-patch+json").passed()
-        api.request("PATCH", f"{deployments}/app", {"spec": {"replicas": 0}}, content_type="application/merge-patch+json").passed()
+        api.request(
+            "PATCH",
+            f"{deployments}/app",
+            {"spec": {"replicas": 2}},
+            content_type="application/merge-patch+json",
+        ).passed()
+        api.request(
+            "PATCH",
+            f"{deployments}/app",
+            {"spec": {"replicas": 0}},
+            content_type="application/merge-patch+json",
+        ).passed()
         api.request("DELETE", deployments).passed()
-        api.create(path("configmaps", namespace=home), manifest("ConfigMap", "one", data={"a": "1"}))
+        api.create(
+            path("configmaps", namespace=home), manifest("ConfigMap", "one", data={"a": "1"})
+        )
         api.request("DELETE", path("configmaps", namespace=home)).passed()
         body = deployment("db", kind="StatefulSet")
-        body["spec"]["persistentVolumeClaimRetentionPolicy"] = {"whenDeleted": "Delete", "whenScaled": "Delete"}
+        body["spec"]["persistentVolumeClaimRetentionPolicy"] = {
+            "whenDeleted": "Delete",
+            "whenScaled": "Delete",
+        }
         api.create(sets, body)
         api.request("DELETE", f"{sets}/db").passed()
         hardened.api.delete(path("namespaces", home))
@@ -258,17 +337,25 @@ class TestBystanders:
         binding = manifest(
             "RoleBinding",
             "strong",
-            roleRef={"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"},
+            roleRef={
+                "apiGroup": "rbac.authorization.k8s.io",
+                "kind": "ClusterRole",
+                "name": "cluster-admin",
+            },
             subjects=[{"kind": "ServiceAccount", "name": "strong", "namespace": home}],
         )
         api.create(path("rolebindings", namespace=home), binding)
         token = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
-        api.request("POST", path("serviceaccounts", "strong", namespace=home, subresource="token"), token).passed()
+        api.request(
+            "POST", path("serviceaccounts", "strong", namespace=home, subresource="token"), token
+        ).passed()
         running = pod("running")
         running["spec"] |= {"serviceAccountName": "strong", "hostPID": True}
         api.create(path("pods", namespace=home), running)
         answer = api.request(
-            "POST", path("pods", "running", namespace=home, subresource="exec"), params={"command": "true", "stdout": "true"}
+            "POST",
+            path("pods", "running", namespace=home, subresource="exec"),
+            params={"command": "true", "stdout": "true"},
         )
         assert "does not have a host assigned" in answer.message, answer.message
         hardened.api.delete(path("namespaces", home))
@@ -283,11 +370,17 @@ def test_controllers_go_on(hardened):
     body = deployment("app", replicas=2)
     body["spec"]["strategy"] = {"type": "Recreate"}
     hardened.api_as("kiro").create(deployments, body)
-    waiting.allowed(lambda: hardened.api.request("GET", f"{sets}/{_first(hardened, sets)}"), "a ReplicaSet was to be made")
+    waiting.allowed(
+        lambda: hardened.api.request("GET", f"{sets}/{_first(hardened, sets)}"),
+        "a ReplicaSet was to be made",
+    )
     first = _first(hardened, sets)
     template = {"spec": {"template": {"metadata": {"annotations": {"round": "2"}}}}}
     hardened.api_as("kiro").patch(f"{deployments}/app", template)
-    waiting.until(lambda: hardened.api.get(f"{sets}/{first}")["spec"]["replicas"] == 0, "the old ReplicaSet was to be scaled to zero")
+    waiting.until(
+        lambda: hardened.api.get(f"{sets}/{first}")["spec"]["replicas"] == 0,
+        "the old ReplicaSet was to be scaled to zero",
+    )
     hardened.api.create(path("persistentvolumeclaims", namespace=home), claim("data"))
     hardened.api.delete(path("namespaces", home))
     hardened.api.wait_gone(path("namespaces", home))
@@ -321,5 +414,11 @@ def test_back_in_the_standard_profile_nothing_of_it_is_left(hardened):
     def left():
         return {each for each in hardened.guards() if "/countersign-hardened-" in each}
 
-    waiting.until(lambda: not left(), "the operator was to take its policies away", explain=lambda: str(left()))
-    waiting.allowed(lambda: hardened.delete("kiro", url), "a collection of ConfigMaps was to be free again")
+    waiting.until(
+        lambda: not left(),
+        "the operator was to take its policies away",
+        explain=lambda: str(left()),
+    )
+    waiting.allowed(
+        lambda: hardened.delete("kiro", url), "a collection of ConfigMaps was to be free again"
+    )

@@ -19,10 +19,16 @@ def test_kubectl_countersign_page_shows_what_waits(cluster, tmp_path):
     cluster.reconfigure(page={"host": "countersign.example.com"})
     try:
         deployment = path("deployments", "countersign-page", namespace="countersign")
-        waiting.until(lambda: cluster.api.get(deployment)["status"].get("readyReplicas") == 2, "the page was to be ready", timeout=120)
+        waiting.until(
+            lambda: cluster.api.get(deployment)["status"].get("readyReplicas") == 2,
+            "the page was to be ready",
+            timeout=120,
+        )
         alice = Person.at(cluster.paths, "alice", tmp_path)
         command = ["kubectl", "countersign", "page"]
-        with subprocess.Popen(command, env=dict(alice.environment), cwd=tmp_path, stdout=subprocess.PIPE, text=True) as forwarding:
+        with subprocess.Popen(
+            command, env=dict(alice.environment), cwd=tmp_path, stdout=subprocess.PIPE, text=True
+        ) as forwarding:
             try:
                 address = re.search(r"http://localhost:\d+", forwarding.stdout.readline())[0]
                 assert namespace in httpx.get(address, trust_env=False).text

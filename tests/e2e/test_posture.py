@@ -20,7 +20,14 @@ def status_of(cluster, agent):
 
 def condition(cluster, agent):
     """The condition Held; empty until it is there."""
-    return next((each for each in status_of(cluster, agent).get("conditions", []) if each["type"] == "Held"), {})
+    return next(
+        (
+            each
+            for each in status_of(cluster, agent).get("conditions", [])
+            if each["type"] == "Held"
+        ),
+        {},
+    )
 
 
 def wait_held(cluster, agent, status, reason=""):
@@ -28,7 +35,12 @@ def wait_held(cluster, agent, status, reason=""):
         found = condition(cluster, agent)
         return found.get("status") == status and reason in ("", found.get("reason"))
 
-    waiting.until(so, f"{agent} was to be Held={status} {reason}", timeout=SOON, explain=lambda: json.dumps(condition(cluster, agent)))
+    waiting.until(
+        so,
+        f"{agent} was to be Held={status} {reason}",
+        timeout=SOON,
+        explain=lambda: json.dumps(condition(cluster, agent)),
+    )
     return condition(cluster, agent)
 
 
@@ -37,7 +49,12 @@ def grant(cluster, agent, rules, *, namespace):
     name = unique("given")
     subjects = [{"kind": "ServiceAccount", "name": agent, "namespace": "agents"}]
     role = manifest("Role", name, rules=rules)
-    binding = manifest("RoleBinding", name, roleRef={"apiGroup": RBAC, "kind": "Role", "name": name}, subjects=subjects)
+    binding = manifest(
+        "RoleBinding",
+        name,
+        roleRef={"apiGroup": RBAC, "kind": "Role", "name": name},
+        subjects=subjects,
+    )
     cluster.api.create(path("roles", namespace=namespace), role)
     cluster.api.create(path("rolebindings", namespace=namespace), binding)
     return [path(kind, name, namespace=namespace) for kind in ("rolebindings", "roles")]
@@ -53,10 +70,16 @@ def test_an_agent_with_the_charts_role_is_held_and_a_cluster_admin_is_not(cluste
         "rogue's ways were to be told",
         timeout=SOON,
     )
-    rogue, status = wait_held(cluster, "rogue", "False", "CanImpersonate"), status_of(cluster, "rogue")
+    rogue, status = (
+        wait_held(cluster, "rogue", "False", "CanImpersonate"),
+        status_of(cluster, "rogue"),
+    )
     assert "ClusterRole/cluster-admin" in rogue["message"]
     ways = " ".join(status["bypasses"])
-    assert all(way in ways for way in ("CanImpersonate", "CanWritePolicies", "CanGrantAnyRight", "CanEnterNodes"))
+    assert all(
+        way in ways
+        for way in ("CanImpersonate", "CanWritePolicies", "CanGrantAnyRight", "CanEnterNodes")
+    )
     assert "CanImpersonate" not in " ".join(status_of(cluster, "kiro")["bypasses"])
 
 
@@ -65,7 +88,12 @@ def test_it_follows_rbac(cluster):
     cluster.new_agent(agent)
     home = cluster.namespace("ci")
     wait_held(cluster, agent, "True")
-    given = grant(cluster, agent, [{"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["impersonate"]}], namespace=home)
+    given = grant(
+        cluster,
+        agent,
+        [{"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["impersonate"]}],
+        namespace=home,
+    )
     try:
         found = wait_held(cluster, agent, "False", "CanImpersonate")
         assert f"RoleBinding/{given[0].rpartition('/')[2]} in {home}" in found["message"]
@@ -82,9 +110,15 @@ def test_the_environment_default_names_who_else_could_delete(cluster):
     wanted = f"{home}/deputy may delete persistentvolumeclaims"
 
     def told():
-        return " ".join(cluster.api.get(path("protectedenvironments", "default"))["status"].get("strongerAccounts", []))
+        return " ".join(
+            cluster.api.get(path("protectedenvironments", "default"))["status"].get(
+                "strongerAccounts", []
+            )
+        )
 
-    waiting.until(lambda: wanted in told(), "the account was to be named", timeout=SOON, explain=told)
+    waiting.until(
+        lambda: wanted in told(), "the account was to be named", timeout=SOON, explain=told
+    )
 
 
 # --- what an upgrade says -------------------------------------------------------------------------

@@ -11,7 +11,14 @@ from countersign.decision.request import UserInfo
 from countersign.escalation.posture.ask_authorizers import PATH, parse_answer, render_review
 from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.rbac import Rbac, RbacRequest
-from countersign.escalation.posture.rbac_objects import BINDINGS, COLLECTIONS, ROLES, parse_binding, parse_role, path_of
+from countersign.escalation.posture.rbac_objects import (
+    BINDINGS,
+    COLLECTIONS,
+    ROLES,
+    parse_binding,
+    parse_role,
+    path_of,
+)
 from tests.controlplane import waiting
 from tests.controlplane.api import ApiError
 from tests.controlplane.objects import manifest, unique
@@ -39,8 +46,12 @@ def rule(dice):
     resources = [resource for _, resource in RESOURCES]
     made = {
         "verbs": dice.sample([*VERBS, "*"], dice.randint(1, 3)),
-        "apiGroups": dice.sample(["", "apps", "authentication.k8s.io", RBAC, "*"], dice.randint(1, 2)),
-        "resources": dice.sample([*resources, "*", "*/scale", "*/exec", "*/*", "pods/*"], dice.randint(1, 3)),
+        "apiGroups": dice.sample(
+            ["", "apps", "authentication.k8s.io", RBAC, "*"], dice.randint(1, 2)
+        ),
+        "resources": dice.sample(
+            [*resources, "*", "*/scale", "*/exec", "*/*", "pods/*"], dice.randint(1, 3)
+        ),
     }
     if dice.random() < 0.3:
         made["resourceNames"] = dice.sample(["one", "two", "three"], dice.randint(1, 2))
@@ -56,7 +67,10 @@ class World:
         self.homes = [f"{self.tag}-a", f"{self.tag}-b"]
         self.made = []
         self.askers = [
-            *(UserInfo(f"system:serviceaccount:{home}:bot", groups=account_groups(home)) for home in self.homes),
+            *(
+                UserInfo(f"system:serviceaccount:{home}:bot", groups=account_groups(home))
+                for home in self.homes
+            ),
             UserInfo(f"{self.tag}-user", groups=frozenset({"system:authenticated"})),
             UserInfo("somebody", groups=frozenset({"system:authenticated", f"{self.tag}-group"})),
         ]
@@ -73,12 +87,24 @@ class World:
         kind = dice.choice(["ClusterRole", "Role"]) if home else "ClusterRole"
         role_home = home if kind == "Role" else ""
         rules = [rule(dice) for _ in range(dice.randint(1, 2))]
-        roles = f"/apis/{RBAC}/v1/namespaces/{role_home}/roles" if role_home else path_of("clusterroles")
+        roles = (
+            f"/apis/{RBAC}/v1/namespaces/{role_home}/roles"
+            if role_home
+            else path_of("clusterroles")
+        )
         self.put(roles, manifest(kind, name, rules=rules))
-        bound = f"/apis/{RBAC}/v1/namespaces/{home}/rolebindings" if home else path_of("clusterrolebindings")
+        bound = (
+            f"/apis/{RBAC}/v1/namespaces/{home}/rolebindings"
+            if home
+            else path_of("clusterrolebindings")
+        )
         body = manifest("RoleBinding" if home else "ClusterRoleBinding", name)
         # One in seven names a role that is not there.
-        body["roleRef"] = {"apiGroup": RBAC, "kind": kind, "name": name if dice.random() > 0.15 else f"{name}-none"}
+        body["roleRef"] = {
+            "apiGroup": RBAC,
+            "kind": kind,
+            "name": name if dice.random() > 0.15 else f"{name}-none",
+        }
         body["subjects"] = [self.subject(dice) for _ in range(dice.randint(1, 2))]
         self.put(bound, body)
 
@@ -97,7 +123,9 @@ class World:
     def rbac(self):
         found = {plural: self.api.list(path_of(plural)) for plural in COLLECTIONS}
         roles = dict(parse_role(role) for plural in ROLES for role in found[plural])
-        return Rbac(roles, [parse_binding(binding) for plural in BINDINGS for binding in found[plural]])
+        return Rbac(
+            roles, [parse_binding(binding) for plural in BINDINGS for binding in found[plural]]
+        )
 
     def server_says(self, asker, request):
         return parse_answer(self.api.create(PATH, render_review(asker, request)))
@@ -107,14 +135,19 @@ class World:
         name = f"{self.tag}-last"
         self.put(
             path_of("clusterroles"),
-            manifest("ClusterRole", name, rules=[{"verbs": ["settle"], "apiGroups": ["x"], "resources": ["x"]}]),
+            manifest(
+                "ClusterRole",
+                name,
+                rules=[{"verbs": ["settle"], "apiGroups": ["x"], "resources": ["x"]}],
+            ),
         )
         body = manifest("ClusterRoleBinding", name)
         body["roleRef"] = {"apiGroup": RBAC, "kind": "ClusterRole", "name": name}
         body["subjects"] = [{"kind": "User", "name": f"{self.tag}-last", "apiGroup": RBAC}]
         self.put(path_of("clusterrolebindings"), body)
         waiting.until(
-            lambda: self.server_says(UserInfo(f"{self.tag}-last"), RbacRequest("settle", "x", "x")), "the API server has the last binding"
+            lambda: self.server_says(UserInfo(f"{self.tag}-last"), RbacRequest("settle", "x", "x")),
+            "the API server has the last binding",
         )
 
     def clean(self):
@@ -125,7 +158,15 @@ class World:
                 continue
 
 
-@pytest.fixture(params=[11, *(pytest.param(seed, marks=pytest.mark.nightly(reason="other random rights")) for seed in (22, 33))])
+@pytest.fixture(
+    params=[
+        11,
+        *(
+            pytest.param(seed, marks=pytest.mark.nightly(reason="other random rights"))
+            for seed in (22, 33)
+        ),
+    ]
+)
 def world(cluster, request):
     made = World(cluster, random.Random(request.param))
     try:
@@ -138,7 +179,8 @@ def world(cluster, request):
 def test_the_evaluator_says_what_the_api_server_says(world):
     rbac = world.rbac()
     grid = [
-        RbacRequest(verb, *kind, namespace, name) for verb, kind, namespace, name in product(VERBS, RESOURCES, ["", *world.homes], NAMES)
+        RbacRequest(verb, *kind, namespace, name)
+        for verb, kind, namespace, name in product(VERBS, RESOURCES, ["", *world.homes], NAMES)
     ]
     asked = random.Random(7).sample(grid, 150)
     differing, allowed = [], 0
@@ -148,6 +190,10 @@ def test_the_evaluator_says_what_the_api_server_says(world):
             ours, theirs = allows(grants, request), world.server_says(asker, request)
             allowed += theirs
             if ours is not theirs:
-                differing.append(f"{asker.username}: {request}: we say {ours}, the API server {theirs}")
+                differing.append(
+                    f"{asker.username}: {request}: we say {ours}, the API server {theirs}"
+                )
     assert not differing
-    assert 20 < allowed < len(asked) * len(world.askers), "random rights that allow nothing, or all, prove little"
+    assert 20 < allowed < len(asked) * len(world.askers), (
+        "random rights that allow nothing, or all, prove little"
+    )

@@ -32,7 +32,10 @@ def test_more_to_lose_than_was_signed_for(cluster, url):
     reply = cluster.delete("kiro", url)
     assert reply.outcome == "Pending", str(reply)
     assert reply.request != first
-    assert "The previous round has ended: the deletion would now destroy more than people signed for" in reply.message
+    assert (
+        "The previous round has ended: the deletion would now destroy more than people signed for"
+        in reply.message
+    )
     assert cluster.delete("kiro", url).message == reply.message, "nobody misses it who asks again"
     spec = cluster.request(reply.request)
     assert (spec["round"], spec["losses"]) == (2, {"volumes": 1, "loadBalancers": 0})
@@ -44,7 +47,9 @@ def test_approved_executed_and_refused_again(cluster, url):
     """The story as people play it, by kubectl and ssh-keygen."""
     name = name_of(url)
     request = cluster.delete("kiro", url).held()
-    text = cluster.kubectl("bob", "get", f"changerequests.{OURS}", request, "-o", "jsonpath={.spec.statement}").stdout
+    text = cluster.kubectl(
+        "bob", "get", f"changerequests.{OURS}", request, "-o", "jsonpath={.spec.statement}"
+    ).stdout
     assert text == cluster.request(request)["statement"]
     spec = {
         "changeRequest": request,
@@ -53,9 +58,17 @@ def test_approved_executed_and_refused_again(cluster, url):
         "comment": "replaced by payments-v2",
         "signature": cluster.signature("bob", text),
     }
-    created = cluster.kubectl("bob", "create", "-f", "-", stdin=json.dumps(manifest("Approval", f"{request}-bob", spec)))
+    created = cluster.kubectl(
+        "bob", "create", "-f", "-", stdin=json.dumps(manifest("Approval", f"{request}-bob", spec))
+    )
     assert created.returncode == 0, created.stderr
-    waited = cluster.kubectl("admin", "wait", "--for=condition=Approved", f"changerequests.{OURS}/{request}", "--timeout=20s")
+    waited = cluster.kubectl(
+        "admin",
+        "wait",
+        "--for=condition=Approved",
+        f"changerequests.{OURS}/{request}",
+        "--timeout=20s",
+    )
     assert waited.returncode == 0, waited.stderr
     deleted = cluster.kubectl("kiro", "delete", "namespace", name, "--timeout=60s")
     assert deleted.returncode == 0, deleted.stderr
@@ -70,7 +83,9 @@ def test_approved_executed_and_refused_again(cluster, url):
     assert "WAITING FOR HUMAN SIGNATURES" in again.stderr
     assert request not in again.stderr
     assert cluster.api.get(path("changerequests", request))["status"]["outcome"] == "Executed"
-    *_, allowed = [record for record in cluster.decisions_about(name) if record["decision"] == "Allow"]
+    *_, allowed = [
+        record for record in cluster.decisions_about(name) if record["decision"] == "Allow"
+    ]
     assert allowed["reason"] == "Approved"
     assert allowed["reviewers"] == ["bob"]
     assert allowed["changeRequest"] == request
@@ -100,5 +115,7 @@ def test_two_of_two_are_needed(cluster):
         assert (reply.outcome, reply.request) == ("Pending", request)
         assert "It needs 2 people to sign (1 of 2" in reply.message
         cluster.approve(request, "carol")
-        assert [each["reviewer"] for each in cluster.wait_for(request, "Approved")["approvals"]] == ["bob", "carol"]
+        assert [
+            each["reviewer"] for each in cluster.wait_for(request, "Approved")["approvals"]
+        ] == ["bob", "carol"]
         cluster.delete("kiro", inside).passed()

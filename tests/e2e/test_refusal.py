@@ -38,7 +38,11 @@ def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(
     The command in its first line works at once.
     """
     namespace = cluster.namespace()
-    made = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "namespace": namespace}}
+    made = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "app", "namespace": namespace},
+    }
     cluster.api.create(path("configmaps", namespace=namespace), made)
     manifests = [made, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}]
     (tmp_path / "app.yaml").write_text(yaml.safe_dump_all(manifests))
@@ -70,7 +74,10 @@ def test_causes_say_the_same_to_a_machine(cluster):
         "pollSeconds": "60",
     }
     assert "retryAfterSeconds" not in reply.body["details"]
-    assert reply.warnings == [warning_of(request), "countersign: recognised as agent kiro, run by alice"]
+    assert reply.warnings == [
+        warning_of(request),
+        "countersign: recognised as agent kiro, run by alice",
+    ]
 
 
 def test_the_change_request_records_who_what_and_what_would_be_lost(cluster):
@@ -91,7 +98,13 @@ def test_the_change_request_records_who_what_and_what_would_be_lost(cluster):
     assert spec == {
         "cluster": {"name": cluster.name, "uid": cluster.uid},
         "operation": "DELETE",
-        "target": {"group": "", "version": "v1", "resource": "namespaces", "name": namespace, "uid": live["metadata"]["uid"]},
+        "target": {
+            "group": "",
+            "version": "v1",
+            "resource": "namespaces",
+            "name": namespace,
+            "uid": live["metadata"]["uid"],
+        },
         "change": {},
         "losses": {"volumes": 2, "loadBalancers": 1},
         "requester": {"username": KIRO, "key": KIRO, "agents": ["kiro"], "sponsors": ["alice"]},
@@ -119,7 +132,9 @@ def test_the_operator_says_where_it_stands_and_what_goes_with_it(cluster):
     for name in ("one", "two"):
         cluster.api.create(path("configmaps", namespace=namespace), {"metadata": {"name": name}})
     waiting.until(
-        lambda: len(cluster.api.list(path("configmaps", namespace=namespace))) == 3, "kube-root-ca.crt was to be published", timeout=20
+        lambda: len(cluster.api.list(path("configmaps", namespace=namespace))) == 3,
+        "kube-root-ca.crt was to be published",
+        timeout=20,
     )
     name = cluster.delete("kiro", path("namespaces", namespace)).held()
     status = cluster.wait_for(name, "Pending")
@@ -138,7 +153,11 @@ def test_ten_at_once_are_one_request(cluster):
         with Api(kubeconfig.load(cluster.paths.user("kiro"))) as api:
             answer = api.request("DELETE", url)
         assert answer.status == 403, answer
-        return str({cause["reason"]: cause["message"] for cause in answer.body["details"]["causes"]}["changeRequest"])
+        return str(
+            {cause["reason"]: cause["message"] for cause in answer.body["details"]["causes"]}[
+                "changeRequest"
+            ]
+        )
 
     with ThreadPoolExecutor(10) as pool:
         names = set(pool.map(ask, range(10)))
@@ -150,7 +169,10 @@ def test_a_dry_run_is_refused_and_leaves_nothing(cluster):
     namespace = cluster.namespace()
     ran = cluster.kubectl("kiro", "delete", "namespace", namespace, "--dry-run=server")
     assert ran.returncode != 0
-    assert f'DRY RUN: namespace "{namespace}" on {cluster.name} would be held until 1 person has signed for it.' in ran.stderr
+    assert (
+        f'DRY RUN: namespace "{namespace}" on {cluster.name} would be held until 1 person has signed for it.'
+        in ran.stderr
+    )
     reply = cluster.delete("kiro", path("namespaces", namespace), dry_run=True)
     assert reply.status == 403
     assert reply.outcome == "DryRun"
@@ -164,13 +186,23 @@ def test_the_audit_log_says_who_and_why(cluster):
     found = []
 
     def recorded():
-        found[:] = [event for event in cluster.audit() if event["verb"] == "delete" and event.get("objectRef", {}).get("name") == namespace]
+        found[:] = [
+            event
+            for event in cluster.audit()
+            if event["verb"] == "delete" and event.get("objectRef", {}).get("name") == namespace
+        ]
         return bool(found)
 
     waiting.until(recorded, f"the deletion of {namespace} was to be audited", timeout=10)
     [event] = found
-    annotations = {key.partition("/")[2]: value for key, value in event["annotations"].items() if f".{OURS}/" in key}
-    assert annotations.pop("log").rpartition(":")[2] in {record["hash"] for record in cluster.decisions()}
+    annotations = {
+        key.partition("/")[2]: value
+        for key, value in event["annotations"].items()
+        if f".{OURS}/" in key
+    }
+    assert annotations.pop("log").rpartition(":")[2] in {
+        record["hash"] for record in cluster.decisions()
+    }
     assert annotations == {
         "decision": "refuse",
         "reason": "Pending",
@@ -179,7 +211,13 @@ def test_the_audit_log_says_who_and_why(cluster):
         "environments": "default",
         "change-request": name,
     }
-    label = {key.partition("/")[2]: value for key, value in event["annotations"].items() if key.startswith("countersign-label")}
+    label = {
+        key.partition("/")[2]: value
+        for key, value in event["annotations"].items()
+        if key.startswith("countersign-label")
+    }
     assert label == {"agent": "kiro", "sponsor": "alice"}
     assert event["responseStatus"]["code"] == 403
-    assert {"reason": "changeRequest", "message": f"changerequests.{OURS}/{name}"} in event["responseStatus"]["details"]["causes"]
+    assert {"reason": "changeRequest", "message": f"changerequests.{OURS}/{name}"} in event[
+        "responseStatus"
+    ]["details"]["causes"]

@@ -29,7 +29,14 @@ def own(tmp_path_factory):
 
 def helm_install(cluster, folder):
     done = cluster.helm(
-        "alice", "install", RELEASE, folder, "--namespace", NAMESPACE, "--create-namespace", values=_life.values_of(cluster)
+        "alice",
+        "install",
+        RELEASE,
+        folder,
+        "--namespace",
+        NAMESPACE,
+        "--create-namespace",
+        values=_life.values_of(cluster),
     )
     assert done.returncode == 0, done.stderr
 
@@ -48,7 +55,10 @@ def test_1_another_version_is_installed_after_an_uninstallation(own, tmp_path):
     wanted = {manifest["metadata"]["name"]: manifest["spec"] for manifest in manifests()}
 
     def brought():
-        return all(own.api.get(path("customresourcedefinitions", name))["spec"] == spec for name, spec in wanted.items())
+        return all(
+            own.api.get(path("customresourcedefinitions", name))["spec"] == spec
+            for name, spec in wanted.items()
+        )
 
     waiting.until(brought, "the operator was to bring its definitions", timeout=30)
     _life.uninstall(own)
@@ -69,7 +79,10 @@ def test_2_the_namespace_is_deleted_after_the_release(own):
     _life.stop_processes(own)
     assert deleted.returncode == 0, deleted.stderr
     for agent in own.api.list(path("agentidentities")):
-        assert own.condition(path("agentidentities", agent["metadata"]["name"]), "InForce")["status"] == "Unknown"
+        assert (
+            own.condition(path("agentidentities", agent["metadata"]["name"]), "InForce")["status"]
+            == "Unknown"
+        )
 
 
 def test_3_the_script_leads_out_where_the_namespace_went_first(own, tmp_path):
@@ -91,13 +104,33 @@ def test_3_the_script_leads_out_where_the_namespace_went_first(own, tmp_path):
         "apiVersion: kubectl.config.k8s.io/v1beta1\nkind: Preference\n"
         "defaults:\n- command: delete\n  options:\n  - {name: interactive, default: 'true'}\n"
     )
-    env = {"PATH": f"{own.paths.bin}:/usr/bin:/bin", "HOME": str(tmp_path), "KUBECONFIG": str(own.paths.user("alice"))}
-    done = subprocess.run([ROOT / "deploy/remove-records", "--yes"], capture_output=True, text=True, check=False, env=env, timeout=180)
+    env = {
+        "PATH": f"{own.paths.bin}:/usr/bin:/bin",
+        "HOME": str(tmp_path),
+        "KUBECONFIG": str(own.paths.user("alice")),
+    }
+    done = subprocess.run(
+        [ROOT / "deploy/remove-records", "--yes"],
+        capture_output=True,
+        text=True,
+        check=False,
+        env=env,
+        timeout=180,
+    )
     assert done.returncode == 0, f"{done.stdout}{done.stderr}"
-    waiting.until(lambda: not left(own), "all was to go", timeout=30, explain=lambda: str(left(own)))
+    waiting.until(
+        lambda: not left(own), "all was to go", timeout=30, explain=lambda: str(left(own))
+    )
     name = own.namespace("free")
-    waiting.allowed(lambda: own.delete_namespace("rogue", name, dry_run=True), "an agent's deletion, with nothing installed")
+    waiting.allowed(
+        lambda: own.delete_namespace("rogue", name, dry_run=True),
+        "an agent's deletion, with nothing installed",
+    )
 
 
 def left(cluster):
-    return {each for each in Inventory.of(cluster.api).ours if not is_kept(each) or "kube-countersign.dev" in each}
+    return {
+        each
+        for each in Inventory.of(cluster.api).ours
+        if not is_kept(each) or "kube-countersign.dev" in each
+    }

@@ -31,7 +31,9 @@ def test_the_api_server_agrees(cluster, case):
     answer = cluster.api.request("POST", path(PLURALS[case.kind]), case.object, query)
     message = str(answer.body.get("message", ""))
     if not case.field:
-        assert answer.status not in {INVALID, BAD_REQUEST} or any(name in message for name in BY_ADMISSION), message
+        assert answer.status not in {INVALID, BAD_REQUEST} or any(
+            name in message for name in BY_ADMISSION
+        ), message
         return
     assert not any(name in message for name in BY_ADMISSION), message
     if UNKNOWN_FIELD in message:
@@ -41,7 +43,9 @@ def test_the_api_server_agrees(cluster, case):
         assert answer.status == INVALID, message
         assert "should match" not in message, "a regular expression helps nobody"
         causes = [cause.get("field", "") for cause in answer.body["details"]["causes"]]
-        assert any(field.startswith(case.field) or case.field.startswith(field) for field in causes), message
+        assert any(
+            field.startswith(case.field) or case.field.startswith(field) for field in causes
+        ), message
 
 
 @pytest.mark.parametrize("commit", COMMITS)
@@ -52,15 +56,26 @@ def test_it_takes_what_an_earlier_version_stored(cluster, commit):
     """
     for each in stored(commit):
         body = {**each, "metadata": {"name": each["metadata"]["name"]}}
-        answer = cluster.api.request("POST", path(PLURALS[each["kind"]]), body, {"dryRun": "All", "fieldValidation": "Strict"})
+        answer = cluster.api.request(
+            "POST",
+            path(PLURALS[each["kind"]]),
+            body,
+            {"dryRun": "All", "fieldValidation": "Strict"},
+        )
         message = str(answer.body.get("message", ""))
-        assert answer.status not in {INVALID, BAD_REQUEST} or any(name in message for name in BY_ADMISSION), message
+        assert answer.status not in {INVALID, BAD_REQUEST} or any(
+            name in message for name in BY_ADMISSION
+        ), message
 
 
 @pytest.mark.parametrize("kind", PLURALS)
 def test_all_five_are_established(cluster, kind):
-    definition = cluster.api.get(path("customresourcedefinitions", f"{PLURALS[kind]}.kube-countersign.dev"))
-    conditions = {condition["type"]: condition["status"] for condition in definition["status"]["conditions"]}
+    definition = cluster.api.get(
+        path("customresourcedefinitions", f"{PLURALS[kind]}.kube-countersign.dev")
+    )
+    conditions = {
+        condition["type"]: condition["status"] for condition in definition["status"]["conditions"]
+    }
     assert conditions == {"NamesAccepted": "True", "Established": "True"}
 
 
@@ -68,11 +83,20 @@ def test_registration_is_closed_for_good(cluster):
     """By a dry run each: the environment of this cluster stays as it is."""
     spec = {"spec": {"registration": "Closed"}}
     default = path("protectedenvironments", "default")
-    closed = cluster.api.request("PATCH", default, spec, {"dryRun": "All"}, "application/merge-patch+json")
+    closed = cluster.api.request(
+        "PATCH", default, spec, {"dryRun": "All"}, "application/merge-patch+json"
+    )
     assert closed.status == 200, closed.body
-    other = {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "ProtectedEnvironment", "metadata": {"name": "other"}}
+    other = {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "ProtectedEnvironment",
+        "metadata": {"name": "other"},
+    }
     refused = cluster.api.request(
-        "POST", path("protectedenvironments"), {**other, "spec": {**SPECS["ProtectedEnvironment"], **spec["spec"]}}, {"dryRun": "All"}
+        "POST",
+        path("protectedenvironments"),
+        {**other, "spec": {**SPECS["ProtectedEnvironment"], **spec["spec"]}},
+        {"dryRun": "All"},
     )
     assert refused.status == INVALID
     assert "alone; leave it out here" in refused.body["message"]
@@ -82,16 +106,26 @@ def test_a_person_has_many_keys_and_few_new_ones_at_a_time(cluster):
     """Whoever signs for them reads each in the statement, which has room for no more."""
 
     def keys(number):
-        return [{"name": f"k{each}", "publicKey": SoftwareKey.of(f"many {each}").public_key.strip()} for each in range(number)]
+        return [
+            {"name": f"k{each}", "publicKey": SoftwareKey.of(f"many {each}").public_key.strip()}
+            for each in range(number)
+        ]
 
     name = unique("many")
     url = path("reviewers", name)
-    cluster.register(manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "keys": keys(16)}))
+    cluster.register(
+        manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "keys": keys(16)})
+    )
     try:
         too_many = cluster.patch("alice", url, {"spec": {"keys": keys(33)}}, dry_run=True)
-        assert (too_many.status, "add 16 keys at most in one change" in too_many.message) == (INVALID, True), str(too_many)
+        assert (too_many.status, "add 16 keys at most in one change" in too_many.message) == (
+            INVALID,
+            True,
+        ), str(too_many)
         for number in (32, 48):
-            cluster.signed_for(lambda: cluster.patch("alice", url, {"spec": {"keys": keys(number)}})).passed()  # noqa: B023  # called at once
+            cluster.signed_for(
+                lambda: cluster.patch("alice", url, {"spec": {"keys": keys(number)}})  # noqa: B023  # called at once
+            ).passed()
         assert len(cluster.api.get(url)["spec"]["keys"]) == 48
     finally:
         cluster.remove(url)

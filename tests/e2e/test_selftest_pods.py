@@ -19,17 +19,26 @@ def test_with_the_configuration_gone_it_fails_and_says_so(cluster):
     try:
         for name in ("countersign-guards", "countersign-guards-2"):
             cluster.api.delete(path("validatingadmissionpolicybindings", name))
-        waiting.until(lambda: cluster.api.request("DELETE", CONFIGURATION).ok, "the guard was to be out of force")
+        waiting.until(
+            lambda: cluster.api.request("DELETE", CONFIGURATION).ok,
+            "the guard was to be out of force",
+        )
         answer = helm(cluster, "test", RELEASE)
         assert answer.returncode != 0
         assert (
             "NOT IN FORCE: an agent's deletion is let through, since there is no ValidatingWebhookConfiguration countersign"
             in answer.stdout + answer.stderr
         )
-        waiting.until(lambda: not left(cluster), "all of the test was to go, though it failed", explain=lambda: str(left(cluster)))
+        waiting.until(
+            lambda: not left(cluster),
+            "all of the test was to go, though it failed",
+            explain=lambda: str(left(cluster)),
+        )
     finally:
         cluster.start_operator()
     cluster.wait_in_force()
     again = helm(cluster, "test", RELEASE)
     assert again.returncode == 0, again.stdout + again.stderr
-    waiting.until(lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster)))
+    waiting.until(
+        lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster))
+    )

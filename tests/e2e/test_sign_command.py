@@ -30,7 +30,9 @@ def namespace(cluster):
 def request_(cluster, namespace):
     """kiro has asked for its deletion, and the operator has said who can sign."""
     name = cluster.delete_namespace("kiro", namespace).held()
-    cluster.wait_for_status(name, lambda status: "bob" in status.get("eligibleReviewers", []), "bob as one who can sign")
+    cluster.wait_for_status(
+        name, lambda status: "bob" in status.get("eligibleReviewers", []), "bob as one who can sign"
+    )
     return name
 
 
@@ -38,7 +40,10 @@ def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
     ran = at("bob").run(f"kubectl countersign approve {request_}", answers=[(NAME, namespace)])
     assert ran.code == 0, ran.text
     assert f"Delete namespace {namespace} on {cluster.name}" in ran.text
-    assert re.search(r"(?s)In use +no, nothing runs.*Lost for good +load balancer.*Can be brought back +until", ran.text), ran.text
+    assert re.search(
+        r"(?s)In use +no, nothing runs.*Lost for good +load balancer.*Can be brought back +until",
+        ran.text,
+    ), ran.text
     assert "bob signed: the same request passes until" in ran.text
     cluster.delete_namespace("kiro", namespace).passed()
 
@@ -52,10 +57,18 @@ def test_what_waits_and_for_whom(at, request_):
         shown = at(agent).run("kubectl countersign").text
         assert request_ in shown
         assert f"approve {request_}" not in shown
-    assert f"changerequest.kube-countersign.dev/{request_}" in at("bob").run("kubectl countersign -o name").text.splitlines()
+    assert (
+        f"changerequest.kube-countersign.dev/{request_}"
+        in at("bob").run("kubectl countersign -o name").text.splitlines()
+    )
 
 
 def test_kubectl_completes_it(at, request_):
     bob = at("bob")
-    assert request_ in bob.run(f"kubectl __complete countersign approve {request_[:20]} 2>/dev/null").text.splitlines()
+    assert (
+        request_
+        in bob.run(
+            f"kubectl __complete countersign approve {request_[:20]} 2>/dev/null"
+        ).text.splitlines()
+    )
     assert "approve\t" in bob.run("kubectl __complete countersign app 2>/dev/null").text

@@ -10,9 +10,13 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deletion_review
 
-pytestmark = pytest.mark.nightly(reason="replicas that the API server has stopped telling of changes")
+pytestmark = pytest.mark.nightly(
+    reason="replicas that the API server has stopped telling of changes"
+)
 
-needs_processes = pytest.mark.local_only(reason="a frozen watch needs a proxy before the API server and processes of its own")
+needs_processes = pytest.mark.local_only(
+    reason="a frozen watch needs a proxy before the API server and processes of its own"
+)
 
 
 @pytest.fixture(scope="class")
@@ -20,7 +24,11 @@ def short_sighted(cluster):
     """A replica that may not have been out of touch for more than three seconds."""
     with (
         cluster.api_proxy() as proxy,
-        cluster.extra_webhook(COUNTERSIGN_API_SERVER=proxy.url, COUNTERSIGN_STALE_AFTER="3s", COUNTERSIGN_REPLICA="short") as extra,
+        cluster.extra_webhook(
+            COUNTERSIGN_API_SERVER=proxy.url,
+            COUNTERSIGN_STALE_AFTER="3s",
+            COUNTERSIGN_REPLICA="short",
+        ) as extra,
     ):
         yield proxy, extra
         proxy.thaw()
@@ -44,7 +52,9 @@ class TestAReplicaThatIsOutOfTouch:
         name, _ = cluster.approved_deletion()
         assert self.ask(cluster, extra, name)["allowed"] is True
         proxy.freeze_watches()
-        waiting.until(lambda: not extra.ready(), "the replica was to notice that it hears nothing", timeout=6)
+        waiting.until(
+            lambda: not extra.ready(), "the replica was to notice that it hears nothing", timeout=6
+        )
         response = self.ask(cluster, extra, name)
         assert response["allowed"] is False
         assert "nothing was heard" in response["status"]["message"], response
@@ -63,14 +73,22 @@ class TestAReplicaThatIsOutOfTouch:
         waiting.until(extra.ready, "the replica was to be in touch again", timeout=10)
         later = cluster.namespace("later")
         waiting.until(
-            lambda: self.ask(cluster, extra, later)["status"]["details"]["causes"][0]["message"] == "Pending",
+            lambda: (
+                self.ask(cluster, extra, later)["status"]["details"]["causes"][0]["message"]
+                == "Pending"
+            ),
             "the replica was to see what is new",
         )
 
-    def test_4_an_api_server_that_answers_nothing_is_a_refusal_in_time(self, cluster, short_sighted):
+    def test_4_an_api_server_that_answers_nothing_is_a_refusal_in_time(
+        self, cluster, short_sighted
+    ):
         proxy, extra = short_sighted
         name, _ = cluster.approved_deletion()
-        waiting.until(lambda: self.ask(cluster, extra, name)["allowed"] is True, "the approved deletion was to pass")
+        waiting.until(
+            lambda: self.ask(cluster, extra, name)["allowed"] is True,
+            "the approved deletion was to pass",
+        )
         proxy.freeze()
         begun = time.monotonic()
         response = self.ask(cluster, extra, name)
@@ -78,4 +96,7 @@ class TestAReplicaThatIsOutOfTouch:
         assert time.monotonic() - begun < 9, "the API server gives up after 10 s"
         proxy.thaw()
         waiting.until(extra.ready, "the replica was to be in touch again", timeout=20)
-        waiting.until(lambda: self.ask(cluster, extra, name)["allowed"] is True, "the approved deletion was to pass again")
+        waiting.until(
+            lambda: self.ask(cluster, extra, name)["allowed"] is True,
+            "the approved deletion was to pass again",
+        )

@@ -9,7 +9,18 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import registered
-from tests.controlplane.objects import ADMIN, AGENT, TEAM, claim, deployment, environment, manifest, pod, pod_spec, unique
+from tests.controlplane.objects import (
+    ADMIN,
+    AGENT,
+    TEAM,
+    claim,
+    deployment,
+    environment,
+    manifest,
+    pod,
+    pod_spec,
+    unique,
+)
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/{}/deployments"
 SHOP = Path(__file__).parent / "charts" / "shop"
@@ -22,16 +33,24 @@ def lives_of(cluster, user, namespace, *, held=False):
     `held`: the webhook is asked before applications go.
     """
     account = path("serviceaccounts", "default", namespace=namespace)
-    waiting.until(lambda: cluster.api.exists(account), "the namespace was to have its default account, for pods")
+    waiting.until(
+        lambda: cluster.api.exists(account),
+        "the namespace was to have its default account, for pods",
+    )
     api = cluster.api_as(user)
     deployments = DEPLOYMENTS.format(namespace)
     configs, pods = path("configmaps", namespace=namespace), path("pods", namespace=namespace)
     api.create(deployments, deployment("app"))
     api.create(configs, manifest("ConfigMap", "settings", data={"a": "1"}))
     api.create(pods, pod("tool"))
-    sets, jobs = path("statefulsets", namespace=namespace), f"/apis/batch/v1/namespaces/{namespace}/jobs"
+    sets, jobs = (
+        path("statefulsets", namespace=namespace),
+        f"/apis/batch/v1/namespaces/{namespace}/jobs",
+    )
     api.create(sets, deployment("queue", kind="StatefulSet", volumeClaimTemplates=[]))
-    api.create(jobs, manifest("Job", "once", spec={"template": {"spec": pod_spec(restartPolicy="Never")}}))
+    api.create(
+        jobs, manifest("Job", "once", spec={"template": {"spec": pod_spec(restartPolicy="Never")}})
+    )
     api.patch(f"{deployments}/app", {"spec": {"replicas": 2}})
     api.patch(f"{configs}/settings", {"data": {"a": "2"}})
     api.patch(f"{pods}/tool", {"metadata": {"annotations": {"a": "1"}}})
@@ -42,13 +61,20 @@ def lives_of(cluster, user, namespace, *, held=False):
         return bool(sets and sets[0]["spec"]["replicas"] == 2)
 
     waiting.until(grown, "the deployment controller was to follow")
-    for url in (f"{configs}/settings", f"{jobs}/once", *(() if held else (f"{deployments}/app", f"{sets}/queue"))):
+    for url in (
+        f"{configs}/settings",
+        f"{jobs}/once",
+        *(() if held else (f"{deployments}/app", f"{sets}/queue")),
+    ):
         api.delete(url)
     api.request("DELETE", f"{pods}/tool", {"gracePeriodSeconds": 0})
     cluster.api.wait_gone(f"{pods}/tool")
     if held:
         return
-    waiting.until(lambda: not cluster.api.list(REPLICA_SETS.format(namespace)), "the garbage collector was to follow")
+    waiting.until(
+        lambda: not cluster.api.list(REPLICA_SETS.format(namespace)),
+        "the garbage collector was to follow",
+    )
 
 
 # --- who never reaches it ---------------------------------------------------------------------
@@ -56,7 +82,10 @@ def lives_of(cluster, user, namespace, *, held=False):
 
 def test_a_human_and_the_controllers_never_reach_the_webhook(cluster):
     waiting.until(
-        lambda: all(hook["name"].startswith(("agents", "own.", "approvals", "heartbeat")) for hook in registered(cluster.api)),
+        lambda: all(
+            hook["name"].startswith(("agents", "own.", "approvals", "heartbeat"))
+            for hook in registered(cluster.api)
+        ),
         "no environment of a test before was to hold people back",
     )
     before = cluster.received()
@@ -64,8 +93,12 @@ def test_a_human_and_the_controllers_never_reach_the_webhook(cluster):
     lives_of(cluster, "alice", name)
     claims = path("persistentvolumeclaims", namespace=name)
     cluster.api_as("alice").create(claims, claim("data"))
-    cluster.patch("alice", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}).passed()
-    cluster.patch("alice", path("namespaces", name), {"metadata": {"labels": {"tier": None}}}).passed()
+    cluster.patch(
+        "alice", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}
+    ).passed()
+    cluster.patch(
+        "alice", path("namespaces", name), {"metadata": {"labels": {"tier": None}}}
+    ).passed()
     cluster.delete("alice", f"{claims}/data").passed()
     cluster.delete_namespace("alice", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=60)
@@ -76,7 +109,9 @@ def test_an_agents_ordinary_writes_never_reach_it_either(cluster):
     name = cluster.namespace("agents-own", user="kiro")
     before = cluster.received()
     lives_of(cluster, "kiro", name, held=True)
-    cluster.patch("kiro", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}).passed()
+    cluster.patch(
+        "kiro", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}
+    ).passed()
     assert cluster.received() == before
     cluster.delete("kiro", f"{DEPLOYMENTS.format(name)}/app").passed()
     assert cluster.received() == before + 1, "whose it is, only the webhook can find out"
@@ -98,13 +133,18 @@ def before_the_outage(cluster):
     from people.
     """
     team = unique("people")
-    with cluster.api.kept(path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})):
+    with cluster.api.kept(
+        path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
+    ):
         names = {
             "other": cluster.namespace("precious"),
             "own": cluster.namespace("kiros", user="kiro"),
             "peoples": cluster.namespace("peoples", {TEAM: team}),
         }
-        waiting.refused(lambda: cluster.delete_namespace("alice", names["peoples"], dry_run=True), "a human under People")
+        waiting.refused(
+            lambda: cluster.delete_namespace("alice", names["peoples"], dry_run=True),
+            "a human under People",
+        )
         cluster.wait_level(names["peoples"], "People")
         yield names
 
@@ -118,7 +158,11 @@ def outage(cluster, before_the_outage):
         cluster.start_webhook()
         cluster.wait_in_force()
         url = path("protectedenvironments", "default")
-        waiting.until(lambda: cluster.condition(url, "InForce")["status"] == "True", "the outage was to be over", timeout=15)
+        waiting.until(
+            lambda: cluster.condition(url, "InForce")["status"] == "True",
+            "the outage was to be over",
+            timeout=15,
+        )
 
 
 @pytest.mark.usefixtures("outage")
@@ -126,7 +170,9 @@ class TestWithTheWebhookDown:
     def test_people_are_told(self, cluster, outage):
         url = path("protectedenvironments", "default")
         waiting.until(
-            lambda: cluster.condition(url, "InForce")["reason"] == "WebhookUnreachable", "the outage was to be told of", timeout=15
+            lambda: cluster.condition(url, "InForce")["reason"] == "WebhookUnreachable",
+            "the outage was to be told of",
+            timeout=15,
         )
         assert "countersign_webhook_unreachable 1.0" in cluster.operator_metrics()
         assert cluster.events("default", "WebhookUnreachable")
@@ -143,7 +189,12 @@ class TestWithTheWebhookDown:
     def test_the_agent_is_refused_what_else_it_could_destroy(self, cluster, outage):
         claims = path("persistentvolumeclaims", namespace=outage["other"])
         cluster.api.create(claims, claim("data"))
-        for url in (f"{claims}/data", claims, path("protectedenvironments", "default"), path("agentidentities", "kiro")):
+        for url in (
+            f"{claims}/data",
+            claims,
+            path("protectedenvironments", "default"),
+            path("agentidentities", "kiro"),
+        ):
             answer = cluster.delete("rogue", url)
             assert not answer.ok, url
         assert "deletionTimestamp" not in cluster.api.get(f"{claims}/data")["metadata"]
@@ -160,12 +211,16 @@ class TestWithTheWebhookDown:
         assert not answer.ok
         assert "failed calling webhook" in answer.message
         lives_of(cluster, "alice", name, held=True)
-        cluster.patch("alice", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}).passed()
+        cluster.patch(
+            "alice", path("namespaces", name), {"metadata": {"labels": {"tier": "prod"}}}
+        ).passed()
 
     def test_an_agents_ordinary_writes_work(self, cluster, outage):
         lives_of(cluster, "kiro", outage["own"], held=True)
         fresh = cluster.namespace("fresh", user="kiro")
-        cluster.patch("kiro", path("namespaces", fresh), {"metadata": {"labels": {"tier": "prod"}}}).passed()
+        cluster.patch(
+            "kiro", path("namespaces", fresh), {"metadata": {"labels": {"tier": "prod"}}}
+        ).passed()
 
     def test_an_agent_installs_an_application_with_helm(self, cluster, outage):
         installs(cluster, outage["own"])
@@ -174,7 +229,11 @@ class TestWithTheWebhookDown:
         """A fail-closed webhook on our own kinds must not stand in the way of applying them
         again.
         """
-        for url in (path("protectedenvironments", "default"), path("agentidentities", "kiro"), path("reviewers", "bob")):
+        for url in (
+            path("protectedenvironments", "default"),
+            path("agentidentities", "kiro"),
+            path("reviewers", "bob"),
+        ):
             existing = cluster.api.get(url)
             body = {**existing, "metadata": {"name": existing["metadata"]["name"]}}
             body.pop("status", None)
@@ -196,7 +255,16 @@ def installs(cluster, namespace):
     release = unique("app")
     for replicas in (1, 2):
         answer = cluster.helm(
-            "kiro", "upgrade", "--install", release, SHOP, "--no-hooks", "--namespace", namespace, "--set", f"replicas={replicas}"
+            "kiro",
+            "upgrade",
+            "--install",
+            release,
+            SHOP,
+            "--no-hooks",
+            "--namespace",
+            namespace,
+            "--set",
+            f"replicas={replicas}",
         )
         assert answer.returncode == 0, answer.stderr
         made = cluster.api.get(f"{DEPLOYMENTS.format(namespace)}/{release}")

@@ -18,18 +18,30 @@ def trial(cluster):
     deletions to the webhook by now.
     """
     team = unique("trial")
-    with cluster.api.kept(ENVIRONMENTS, environment(team, team, "Everyone", mode="Audit", **{"except": [ADMIN]})) as url:
+    with cluster.api.kept(
+        ENVIRONMENTS, environment(team, team, "Everyone", mode="Audit", **{"except": [ADMIN]})
+    ) as url:
         probe = cluster.namespace("probe", {TEAM: team})
         waiting.until(
-            lambda: cluster.delete_namespace("alice", probe, dry_run=True).ok and bool(recorded(cluster, probe)),
+            lambda: (
+                cluster.delete_namespace("alice", probe, dry_run=True).ok
+                and bool(recorded(cluster, probe))
+            ),
             "people's deletions were to be recorded",
         )
-        waiting.until(lambda: cluster.condition(url, "InForce")["status"] == "True", "no entry of an environment before was to be left")
+        waiting.until(
+            lambda: cluster.condition(url, "InForce")["status"] == "True",
+            "no entry of an environment before was to be left",
+        )
         yield team
 
 
 def recorded(cluster, namespace):
-    return [record for record in cluster.decisions() if record.get("target", {}).get("name") == namespace]
+    return [
+        record
+        for record in cluster.decisions()
+        if record.get("target", {}).get("name") == namespace
+    ]
 
 
 def test_people_and_machines_are_recorded_and_agents_held(cluster, trial):
@@ -39,7 +51,11 @@ def test_people_and_machines_are_recorded_and_agents_held(cluster, trial):
         cluster.delete_namespace("kiro", name).held()
         cluster.delete_namespace(user, name).passed()
         record = recorded(cluster, name)[-1]
-        assert (record["reason"], record["environments"], record["kind"]) == ("WouldRefuse", [trial], kind)
+        assert (record["reason"], record["environments"], record["kind"]) == (
+            "WouldRefuse",
+            [trial],
+            kind,
+        )
     assert f'countersign_would_refuse_total{{environment="{trial}"}}' in cluster.webhook_metrics()
 
 
@@ -67,13 +83,19 @@ def test_a_truncated_log_shows_against_its_witnesses(cluster, tmp_path, capsys, 
     witnesses, log = tmp_path / "witnesses.json", tmp_path / "decisions.jsonl"
     cluster.collect_logs()
     requests = cluster.kubectl("alice", "get", "changerequests", "-o", "json").stdout
-    witnesses.write_text(requests if source == "change requests" else cluster.paths.audit_log.read_text())
+    witnesses.write_text(
+        requests if source == "change requests" else cluster.paths.audit_log.read_text()
+    )
     records = cluster.decisions()
     log.write_text("".join(f"{json.dumps(record)}\n" for record in records))
     command = ["--rotated", "--against", str(witnesses), str(log)]
     assert verify_command(command) == 0, capsys.readouterr().err
     process = records[-1]["process"]
-    last = max(each.seq for each in witnesses_in(witnesses.read_text().splitlines()) if each.chain.endswith(process))
+    last = max(
+        each.seq
+        for each in witnesses_in(witnesses.read_text().splitlines())
+        if each.chain.endswith(process)
+    )
     kept = [record for record in records if record["process"] != process or record["seq"] < last]
     log.write_text("".join(f"{json.dumps(record)}\n" for record in kept))
     assert verify_command(["--rotated", str(log)]) == 0, "by itself it shows nothing"

@@ -37,7 +37,10 @@ def namespace(cluster, disk):
     cluster.api.create(path("persistentvolumes"), body)
     cluster.api.create(path("persistentvolumeclaims", namespace=name), claim())
     cluster.api.create(path("deployments", namespace=name), deployment("api", replicas=0))
-    cluster.api.create(path("configmaps", namespace=name), manifest("ConfigMap", "settings", data={"currency": "EUR"}))
+    cluster.api.create(
+        path("configmaps", namespace=name),
+        manifest("ConfigMap", "settings", data={"currency": "EUR"}),
+    )
     waiting.until(lambda: phase(cluster, name) == "Bound", "the claim was to be bound")
     return name
 
@@ -65,7 +68,10 @@ def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, 
     listed = alice.run("kubectl countersign undo").text
     assert re.search(rf"(?m)^{namespace} +1 volume, 1Mi +\d+s ago ", listed), listed
     refused = kiro.run(f"kubectl countersign undo {namespace} --yes")
-    assert f"Agents cannot do this. Ask the person you work for to run: kubectl countersign undo {namespace}\n" in refused.text
+    assert (
+        f"Agents cannot do this. Ask the person you work for to run: kubectl countersign undo {namespace}\n"
+        in refused.text
+    )
     assert not cluster.api.request("GET", path("namespaces", namespace)).ok
 
     ran = alice.run(f"kubectl countersign undo {namespace}", answers=[(YES, "y")])
@@ -73,12 +79,18 @@ def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, 
     assert (disk / "ledger").read_text() == "3 million rows"
     bound = cluster.api.get(path("persistentvolumeclaims", "data", namespace=namespace))
     assert (bound["status"]["phase"], bound["spec"]["volumeName"]) == ("Bound", disk.name)
-    assert cluster.api.get(path("configmaps", "settings", namespace=namespace))["data"] == {"currency": "EUR"}
+    assert cluster.api.get(path("configmaps", "settings", namespace=namespace))["data"] == {
+        "currency": "EUR"
+    }
     assert cluster.api.get(path("deployments", "api", namespace=namespace))["spec"]["replicas"] == 0
 
     cluster.api.delete(path("namespaces", namespace))  # she begins again
     ran = alice.run(f"kubectl countersign undo {namespace} --yes")
-    assert (ran.code, phase(cluster, namespace), (disk / "ledger").exists()) == (0, "Bound", True), ran.text
+    assert (ran.code, phase(cluster, namespace), (disk / "ledger").exists()) == (
+        0,
+        "Bound",
+        True,
+    ), ran.text
     again = cluster.delete_namespace("kiro", namespace).held()
     assert again != request, "what came back is nobody's own work"
     cluster.delete("kiro", path("persistentvolumeclaims", "data", namespace=namespace)).held()
@@ -94,15 +106,22 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
     held = alice.run(f"kubectl countersign undo {namespace} --yes")
     assert (held.code, "In scripts, add --into-existing" in held.text) == (1, True), held.text
     assert phase(cluster, namespace) == ""
-    ran = alice.run(f"kubectl countersign undo {namespace}", answers=[(YES, "y"), ("Put it there? [y/N] ", "y")])
+    ran = alice.run(
+        f"kubectl countersign undo {namespace}", answers=[(YES, "y"), ("Put it there? [y/N] ", "y")]
+    )
     assert ran.code == 0, ran.text
-    assert f"system:serviceaccount:agents:kiro has created a new namespace {namespace}, " in ran.text
+    assert (
+        f"system:serviceaccount:agents:kiro has created a new namespace {namespace}, " in ran.text
+    )
     assert phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
     assert f"Not changed, since they already exist: configmaps {namespace}/settings." in ran.text
     assert cluster.api.get(f"{settings}/settings")["data"] == {"currency": "USD"}
     assert cluster.api.exists(path("deployments", "api", namespace=namespace))
-    for url in (path("persistentvolumeclaims", "data", namespace=namespace), path("namespaces", namespace)):
+    for url in (
+        path("persistentvolumeclaims", "data", namespace=namespace),
+        path("namespaces", namespace),
+    ):
         cluster.delete("kiro", url).held()
 
 
@@ -122,24 +141,41 @@ def test_what_people_have_applied_can_be_applied_again(cluster, namespace, tmp_p
 def service(cluster, namespace, name, **spec):
     ports = [{"port": 80, "nodePort": spec.pop("port")}] if "port" in spec else [{"port": 80}]
     url = path("services", namespace=namespace)
-    return cluster.api.create(url, manifest("Service", name, {"type": "NodePort", "ports": ports, **spec}))["spec"]
+    return cluster.api.create(
+        url, manifest("Service", name, {"type": "NodePort", "ports": ports, **spec})
+    )["spec"]
 
 
 @pytest.mark.timeout(300)
 def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_path):
     """What stands outside of the cluster, such as a load balancer, knows only the ports."""
-    alice, name, other = Person.at(cluster.paths, "alice", tmp_path), cluster.namespace("ledger"), cluster.namespace("other")
+    alice, name, other = (
+        Person.at(cluster.paths, "alice", tmp_path),
+        cluster.namespace("ledger"),
+        cluster.namespace("other"),
+    )
     before = {each: service(cluster, name, each) for each in ("web", "port", "address", "both")}
-    port, address = {each: spec["ports"][0]["nodePort"] for each, spec in before.items()}, {k: v["clusterIP"] for k, v in before.items()}
+    port, address = (
+        {each: spec["ports"][0]["nodePort"] for each, spec in before.items()},
+        {k: v["clusterIP"] for k, v in before.items()},
+    )
     delete(cluster, name)
     service(cluster, other, "port", port=port["port"])
     service(cluster, other, "address", clusterIP=address["address"])
     service(cluster, other, "both", port=port["both"], clusterIP=address["both"])
     ran = alice.run(f"kubectl countersign undo {name} --yes")
     assert ran.code == 0, ran.text
-    after = {each: cluster.api.get(path("services", each, namespace=name))["spec"] for each in before}
-    assert {each for each, spec in after.items() if spec["ports"][0]["nodePort"] == port[each]} == {"web", "address"}
-    assert {each for each, spec in after.items() if spec["clusterIP"] == address[each]} == {"web", "port"}
+    after = {
+        each: cluster.api.get(path("services", each, namespace=name))["spec"] for each in before
+    }
+    assert {each for each, spec in after.items() if spec["ports"][0]["nodePort"] == port[each]} == {
+        "web",
+        "address",
+    }
+    assert {each for each, spec in after.items() if spec["clusterIP"] == address[each]} == {
+        "web",
+        "port",
+    }
     assert "service/port has new node ports, since another Service has the old.\n" in ran.text
 
 
@@ -147,14 +183,20 @@ def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_
 @pytest.mark.parametrize("plural", ["deployments", "services"])
 def test_what_went_alone_comes_back_alone(cluster, tmp_path, plural):
     name = cluster.namespace("ledger")
-    body = deployment("api", replicas=0) if plural == "deployments" else manifest("Service", "api", {"ports": [{"port": 80}]})
+    body = (
+        deployment("api", replicas=0)
+        if plural == "deployments"
+        else manifest("Service", "api", {"ports": [{"port": 80}]})
+    )
     cluster.api.create(path(plural, namespace=name), body)
     url = path(plural, "api", namespace=name)
     request = cluster.delete("kiro", url).held()
     cluster.approve(request)
     assert cluster.wait_for(request, "Approved")["kept"].endswith(": a copy of it.")
     cluster.delete("kiro", url).passed()
-    ran = Person.at(cluster.paths, "alice", tmp_path).run(f"kubectl countersign undo {name}/api --yes")
+    ran = Person.at(cluster.paths, "alice", tmp_path).run(
+        f"kubectl countersign undo {name}/api --yes"
+    )
     assert ran.code == 0, ran.text
     assert cluster.api.exists(url)
 
@@ -164,7 +206,10 @@ def test_discarded_data_is_gone_at_once(cluster, namespace, disk, tmp_path):
     alice = Person.at(cluster.paths, "alice", tmp_path)
     delete(cluster, namespace)
     assert (disk / "ledger").exists()
-    ran = alice.run(f"kubectl countersign discard {namespace}", answers=[(f"type the name {namespace}: ", namespace)])
+    ran = alice.run(
+        f"kubectl countersign discard {namespace}",
+        answers=[(f"type the name {namespace}: ", namespace)],
+    )
     assert ran.code == 0, ran.text
     assert not disk.exists()
     nothing = alice.run(f"kubectl countersign undo {namespace} --yes")
@@ -177,7 +222,9 @@ def test_an_emptied_namespace_comes_back_and_the_signature_ends(cluster, namespa
     cluster.wait_for(request, "Approved")
     url = path("deployments", "api", namespace=namespace)
     cluster.delete("kiro", url).passed()
-    ran = Person.at(cluster.paths, "alice", tmp_path).run(f"kubectl countersign undo {namespace} --yes")
+    ran = Person.at(cluster.paths, "alice", tmp_path).run(
+        f"kubectl countersign undo {namespace} --yes"
+    )
     assert ran.code == 0, ran.text
     cluster.delete("kiro", url).held()
 
@@ -186,17 +233,40 @@ def test_replace_puts_the_new_objects_aside(cluster, namespace, disk, tmp_path):
     alice, newer = Person.at(cluster.paths, "alice", tmp_path), unique("newer")
     delete(cluster, namespace)
     cluster.namespace(name=namespace, user="kiro")
-    cluster.api.create(path("persistentvolumes"), volume(newer, policy="Delete", claimRef={"namespace": namespace, "name": "data"}))
+    cluster.api.create(
+        path("persistentvolumes"),
+        volume(newer, policy="Delete", claimRef={"namespace": namespace, "name": "data"}),
+    )
     cluster.api.create(path("persistentvolumeclaims", namespace=namespace), claim())
     user = deployment("api", replicas=0)
-    user["spec"]["template"]["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    user["spec"]["template"]["spec"]["volumes"] = [
+        {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+    ]
     cluster.api.create(path("deployments", namespace=namespace), user)
-    cluster.api.create(path("configmaps", namespace=namespace), manifest("ConfigMap", "settings", data={"currency": "USD"}, immutable=True))
+    cluster.api.create(
+        path("configmaps", namespace=namespace),
+        manifest("ConfigMap", "settings", data={"currency": "USD"}, immutable=True),
+    )
     waiting.until(lambda: phase(cluster, namespace) == "Bound", "the claim was to be bound")
     ran = alice.run(f"kubectl countersign undo {namespace} --replace --yes")
     assert ran.code == 0, ran.text
-    assert cluster.api.get(path("persistentvolumeclaims", "data", namespace=namespace))["spec"]["volumeName"] == disk.name
-    assert cluster.api.get(path("persistentvolumes", newer))["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
-    assert "volumes" not in cluster.api.get(path("deployments", "api", namespace=namespace))["spec"]["template"]["spec"]
-    assert cluster.api.get(path("configmaps", "settings", namespace=namespace))["data"] == {"currency": "EUR"}
+    assert (
+        cluster.api.get(path("persistentvolumeclaims", "data", namespace=namespace))["spec"][
+            "volumeName"
+        ]
+        == disk.name
+    )
+    assert (
+        cluster.api.get(path("persistentvolumes", newer))["spec"]["persistentVolumeReclaimPolicy"]
+        == "Retain"
+    )
+    assert (
+        "volumes"
+        not in cluster.api.get(path("deployments", "api", namespace=namespace))["spec"]["template"][
+            "spec"
+        ]
+    )
+    assert cluster.api.get(path("configmaps", "settings", namespace=namespace))["data"] == {
+        "currency": "EUR"
+    }
     assert "-  currency: USD" in alice.run(f"kubectl countersign changes {namespace}/settings").text

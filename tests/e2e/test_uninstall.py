@@ -30,7 +30,9 @@ def uninstalled(cluster, before):
         cluster.wait_in_force()
 
 
-ON_KIND = pytest.mark.nightly(reason="uninstalling as on any cluster; test_uninstalling.py takes inventories of a control plane of its own")
+ON_KIND = pytest.mark.nightly(
+    reason="uninstalling as on any cluster; test_uninstalling.py takes inventories of a control plane of its own"
+)
 
 
 @ON_KIND
@@ -46,7 +48,9 @@ class TestAfterUninstalling:
         def left():
             return {each for each in Inventory.of(cluster.api).ours - kept if not is_kept(each)}
 
-        waiting.until(lambda: not left(), "all was to go", timeout=60, explain=lambda: str(sorted(left())))
+        waiting.until(
+            lambda: not left(), "all was to go", timeout=60, explain=lambda: str(sorted(left()))
+        )
 
     def test_nothing_of_ours_stands_in_anybodys_way(self, cluster, before):
         """Agents neither: who uninstalls wants that.
@@ -56,12 +60,19 @@ class TestAfterUninstalling:
         probe = manifest("ConfigMap", unique("probe"))
         collection = path("configmaps", namespace=NAMESPACE)
         waiting.until(
-            lambda: cluster.api_as("rogue").request("POST", collection, probe, {"dryRun": "All"}).ok, "the policies were to be let go of"
+            lambda: (
+                cluster.api_as("rogue").request("POST", collection, probe, {"dryRun": "All"}).ok
+            ),
+            "the policies were to be let go of",
         )
-        cluster.api_as("rogue").create(path("configmaps", namespace=NAMESPACE), manifest("ConfigMap", unique("mine")))
+        cluster.api_as("rogue").create(
+            path("configmaps", namespace=NAMESPACE), manifest("ConfigMap", unique("mine"))
+        )
         cluster.delete_namespace("rogue", before).passed()
         cluster.api.wait_gone(path("namespaces", before), timeout=60)
-        made = cluster.api_as("rogue").create(path("namespaces"), manifest("Namespace", unique("after")))
+        made = cluster.api_as("rogue").create(
+            path("namespaces"), manifest("Namespace", unique("after"))
+        )
         assert not [key for key in (made["metadata"].get("labels") or {}) if key.startswith(OURS)]
         for name in ("countersign", "anything"):
             body = manifest("ValidatingWebhookConfiguration", name, webhooks=[])
@@ -72,7 +83,9 @@ class TestAfterUninstalling:
         """Helm leaves CRDs, and with them every signature; an admin may remove them now."""
         assert cluster.api.list(path("changerequests"))
         cluster.delete("admin", path("changerequests"), dry_run=True).passed()
-        cluster.delete("admin", path("customresourcedefinitions", f"approvals.{OURS}"), dry_run=True).passed()
+        cluster.delete(
+            "admin", path("customresourcedefinitions", f"approvals.{OURS}"), dry_run=True
+        ).passed()
 
 
 @ON_KIND
@@ -93,15 +106,21 @@ def test_definitions_that_somebody_removed_come_back(cluster):
     try:
         for name in ("countersign-guards", "countersign-guards-2"):
             cluster.api.delete(path("validatingadmissionpolicybindings", name))
-        waiting.until(lambda: cluster.delete("admin", definition).ok, "the guard was to be out of force")
+        waiting.until(
+            lambda: cluster.delete("admin", definition).ok, "the guard was to be out of force"
+        )
         cluster.api.wait_gone(definition)
         # Which signatures there are cannot be told, so nothing is let through.
         answer = cluster.delete_namespace("kiro", cluster.namespace("meanwhile", user="kiro"))
         assert not answer.ok
     finally:
         cluster.start_operator()
-    waiting.until(lambda: cluster.api.exists(definition), "the operator was to make the definition again")
-    waiting.until(lambda: cluster.api.request("GET", path("approvals")).ok, "the API server was to serve it")
+    waiting.until(
+        lambda: cluster.api.exists(definition), "the operator was to make the definition again"
+    )
+    waiting.until(
+        lambda: cluster.api.request("GET", path("approvals")).ok, "the API server was to serve it"
+    )
     name = cluster.namespace("afterwards")
     request = cluster.delete_namespace("kiro", name).held()
 

@@ -22,14 +22,19 @@ from tests.controlplane.paths import ROOT
 from tests.e2e import _life
 from tests.e2e._life import Inventory, is_kept
 
-pytestmark = pytest.mark.local_only(reason="takes inventories of a control plane of its own; test_uninstall uninstalls on kind")
+pytestmark = pytest.mark.local_only(
+    reason="takes inventories of a control plane of its own; test_uninstall uninstalls on kind"
+)
 REST = ROOT / "deploy" / "remove-records"
 
 
 ONE_ROW = pytest.mark.nightly(reason="uninstalling while other processes are dead")
 ROWS = [
     pytest.param("both", (), id="both dead"),
-    *(pytest.param(dead, (), id=f"{dead} dead", marks=ONE_ROW) for dead in ("nothing", "operator", "webhook")),
+    *(
+        pytest.param(dead, (), id=f"{dead} dead", marks=ONE_ROW)
+        for dead in ("nothing", "operator", "webhook")
+    ),
     pytest.param("both", ("--no-hooks",), id="both dead, --no-hooks", marks=ONE_ROW),
 ]
 
@@ -38,7 +43,10 @@ ROWS = [
 def own(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("uninstalling") / "cluster") as cluster:
         # Helm makes the release's namespace and leaves it, as it does for every chart.
-        cluster.api.create(path("namespaces"), {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "countersign"}})
+        cluster.api.create(
+            path("namespaces"),
+            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "countersign"}},
+        )
         waiting.until(
             lambda: "configmaps countersign/kube-root-ca.crt" in Inventory.of(cluster.api).objects,
             "the namespace was to be filled",
@@ -75,7 +83,9 @@ def kill(cluster, dead):
 
 
 def left(cluster, before):
-    return {each for each in Inventory.of(cluster.api).objects - before.objects if not is_kept(each)}
+    return {
+        each for each in Inventory.of(cluster.api).objects - before.objects if not is_kept(each)
+    }
 
 
 @pytest.mark.parametrize(("dead", "flags"), ROWS)
@@ -90,7 +100,12 @@ def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, d
     done = _life.release(own, "alice", "uninstall", *flags)
     try:
         assert done.returncode == 0, done.stderr
-        waiting.until(lambda: not left(own, before), "all was to go", timeout=30, explain=lambda: str(sorted(left(own, before))))
+        waiting.until(
+            lambda: not left(own, before),
+            "all was to go",
+            timeout=30,
+            explain=lambda: str(sorted(left(own, before))),
+        )
         if dead == "nothing":
             time.sleep(3)  # no node has ended them yet: they must not make again what went
         assert not left(own, before)
@@ -98,21 +113,39 @@ def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, d
         assert before.objects <= Inventory.of(own.api).objects, "what was there before is there"
     finally:
         _life.stop_processes(own)
-    assert own.api_as("kiro").request("GET", path("configmaps", namespace="default")).ok, "agents keep the rights that a team gave them"
-    other = own.helm("alice", "install", "other", CHART, "--namespace", "countersign", "--dry-run=server")
-    assert "Hand them over to this one: kubectl annotate clusterroles countersign-agent " in other.stderr
+    assert own.api_as("kiro").request("GET", path("configmaps", namespace="default")).ok, (
+        "agents keep the rights that a team gave them"
+    )
+    other = own.helm(
+        "alice", "install", "other", CHART, "--namespace", "countersign", "--dry-run=server"
+    )
+    assert (
+        "Hand them over to this one: kubectl annotate clusterroles countersign-agent "
+        in other.stderr
+    )
     name = own.namespace("free")
-    waiting.allowed(lambda: own.delete_namespace("rogue", name, dry_run=True), "an agent's deletion, with nothing installed")
+    waiting.allowed(
+        lambda: own.delete_namespace("rogue", name, dry_run=True),
+        "an agent's deletion, with nothing installed",
+    )
     own.delete_namespace("rogue", name).passed()
     own.kubectl("admin", "delete", "namespace", name, "--ignore-not-found")
-    assert {each["metadata"]["name"] for each in own.api.list(path("changerequests"))} == requests, "the records are kept"
+    assert {
+        each["metadata"]["name"] for each in own.api.list(path("changerequests"))
+    } == requests, "the records are kept"
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
 
 
 def shell(cluster, *command, answer=""):
     """A command that alice types. Without an answer, its input is at an end."""
-    env = {"PATH": f"{cluster.paths.bin}:/usr/bin:/bin", "HOME": str(cluster.paths.state), "KUBECONFIG": str(cluster.paths.user("alice"))}
-    return subprocess.run(command, capture_output=True, text=True, input=answer, check=False, env=env, timeout=180)
+    env = {
+        "PATH": f"{cluster.paths.bin}:/usr/bin:/bin",
+        "HOME": str(cluster.paths.state),
+        "KUBECONFIG": str(cluster.paths.user("alice")),
+    }
+    return subprocess.run(
+        command, capture_output=True, text=True, input=answer, check=False, env=env, timeout=180
+    )
 
 
 @pytest.mark.timeout(900)
@@ -123,7 +156,11 @@ def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inven
     """
     _life.install(own)
     made = own.namespace("made", user="kiro")
-    added = {"apiVersion": "v1", "kind": "List", "items": agent_documents("scout", ["alice"], only_in=["default"])}
+    added = {
+        "apiVersion": "v1",
+        "kind": "List",
+        "items": agent_documents("scout", ["alice"], only_in=["default"]),
+    }
     own.kubectl("admin", "apply", "-f", "-", stdin=json.dumps(added)).check_returncode()
     touch = {"metadata": {"annotations": {"touched": "yes"}}}
     marks = {f"namespaces /{made} {OURS}/{mark}" for mark in ("agent", "created-by")}
@@ -146,7 +183,11 @@ def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inven
     done = shell(own, REST, answer="y\n")
     assert done.returncode == 0, done.stderr
     assert f"on {shell(own, 'kubectl', 'config', 'current-context').stdout.strip()}." in done.stdout
-    assert not [each for each in Inventory.of(own.api).objects if "countersign-reviewer" in each or "agent-scout-requests" in each]
+    assert not [
+        each
+        for each in Inventory.of(own.api).objects
+        if "countersign-reviewer" in each or "agent-scout-requests" in each
+    ]
     assert own.api_as("kiro").request("GET", path("configmaps", namespace="default")).ok, (
         "agents keep their rights until somebody removes them"
     )
@@ -161,4 +202,6 @@ def test_the_page_on_uninstalling_takes_the_rest_too(own: Cluster, before: Inven
     assert after.objects - before.objects == set()
     # The harness had made them before the first installation.
     of_agents_and_reviewers = re.compile(r"\b(agents|countersign)\b")
-    assert {each for each in before.objects - after.objects if not of_agents_and_reviewers.search(each)} == set()
+    assert {
+        each for each in before.objects - after.objects if not of_agents_and_reviewers.search(each)
+    } == set()

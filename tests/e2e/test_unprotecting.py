@@ -18,16 +18,22 @@ def team(cluster):
     excepted.
     """
     name = unique("people-too")
-    body = environment(name, name, "People", **{"except": [ADMIN]}, approvals={"required": 2, "useWithin": "30m"})
+    body = environment(
+        name, name, "People", **{"except": [ADMIN]}, approvals={"required": 2, "useWithin": "30m"}
+    )
     with cluster.api.kept(ENVIRONMENTS, body):
         probe = cluster.namespace("probe", {TEAM: name})
         for user in ("kiro", "alice"):
-            waiting.refused(lambda user=user: relabel(cluster, user, probe, None, dry_run=True), "a relabelling")
+            waiting.refused(
+                lambda user=user: relabel(cluster, user, probe, None, dry_run=True), "a relabelling"
+            )
         yield name
 
 
 def relabel(cluster, user, namespace, team, *, dry_run=False):
-    return cluster.patch(user, path("namespaces", namespace), {"metadata": {"labels": {TEAM: team}}}, dry_run=dry_run)
+    return cluster.patch(
+        user, path("namespaces", namespace), {"metadata": {"labels": {TEAM: team}}}, dry_run=dry_run
+    )
 
 
 @pytest.mark.parametrize("user", ["kiro", "alice"])
@@ -35,7 +41,12 @@ def test_a_namespace_leaves_by_the_label_that_was_signed_for(cluster, team, user
     name = cluster.namespace("labelled", {TEAM: team})
     request = relabel(cluster, user, name, "another").held()
     spec = cluster.request(request)
-    assert (spec["operation"], spec["target"]["name"], spec["environments"], spec["required"]) == ("UPDATE", name, [team], 2)
+    assert (spec["operation"], spec["target"]["name"], spec["environments"], spec["required"]) == (
+        "UPDATE",
+        name,
+        [team],
+        2,
+    )
     assert spec["change"]["lines"] == [f'metadata.labels."{TEAM}": "{team}" -> "another"']
     cluster.approve(request, "bob", "carol")
     relabel(cluster, user, name, None).held()

@@ -44,18 +44,24 @@ class TestTheLatch:
         assert cluster.api.get(DEFAULT)["spec"].get("registration") != "Closed"
         register(cluster, newcomer(cluster)).passed()
 
-    def test_2_the_first_approved_change_closes_it_for_good_once_each_environment_has_people(self, cluster):
+    def test_2_the_first_approved_change_closes_it_for_good_once_each_environment_has_people(
+        self, cluster
+    ):
         name = cluster.namespace("first")
         request = cluster.delete_namespace("kiro", name).held()
         lonely = unique("lonely")
-        with cluster.api.kept(ENVIRONMENTS, environment(lonely, lonely, "Agents", approvals={"required": 1, "teams": [lonely]})):
+        with cluster.api.kept(
+            ENVIRONMENTS,
+            environment(lonely, lonely, "Agents", approvals={"required": 1, "teams": [lonely]}),
+        ):
             cluster.approve(request)
             cluster.delete_namespace("kiro", name, dry_run=True).passed()
             # Not yet: nobody could sign for the first person of that team.
             register(cluster, newcomer(cluster)).passed()
         self.held_now(cluster)
         waiting.until(
-            lambda: cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed", "the operator was to close registration for good"
+            lambda: cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed",
+            "the operator was to close registration for good",
         )
         cluster.delete_namespace("kiro", name).passed()
         self.held_now(cluster)
@@ -80,10 +86,18 @@ class TestTheLatch:
     def test_deleting_default_and_writing_it_anew_opens_nothing(self, cluster):
         """Both are free to a human under Agents; registration stays closed all the same."""
         before = cluster.api.get(DEFAULT)
-        metadata = {key: before["metadata"].get(key, {}) for key in ("name", "labels", "annotations")}
-        body = {**{key: before[key] for key in ("apiVersion", "kind", "spec")}, "metadata": metadata}
+        metadata = {
+            key: before["metadata"].get(key, {}) for key in ("name", "labels", "annotations")
+        }
+        body = {
+            **{key: before[key] for key in ("apiVersion", "kind", "spec")},
+            "metadata": metadata,
+        }
         opening = {**body, "spec": {**body["spec"], "registration": "Open"}}
-        silent = {**body, "spec": {key: value for key, value in body["spec"].items() if key != "registration"}}
+        silent = {
+            **body,
+            "spec": {key: value for key, value in body["spec"].items() if key != "registration"},
+        }
         cluster.delete("alice", DEFAULT).passed()
         try:
             answer = register(cluster, newcomer(cluster), "alice")
@@ -96,7 +110,13 @@ class TestTheLatch:
         finally:
             # As before: Helm's fields and the operator's, so that later upgrades find what is
             # theirs.
-            cluster.api.create(ENVIRONMENTS, {**body, "spec": {"registration": "Closed", "protectFrom": body["spec"]["protectFrom"]}})
+            cluster.api.create(
+                ENVIRONMENTS,
+                {
+                    **body,
+                    "spec": {"registration": "Closed", "protectFrom": body["spec"]["protectFrom"]},
+                },
+            )
             cluster.api.apply(DEFAULT, silent, fieldManager="helm")
         self.held_now(cluster)
 
@@ -104,6 +124,8 @@ class TestTheLatch:
         """A GitOps account, as the platform team names it."""
         account = cluster.new_service_account("gitops", "cluster-admin", namespace="flux-system")
         before = cluster.api.get(DEFAULT)["spec"].get("except", [])
-        with cluster.api.patched(DEFAULT, {"except": [*before, service_account("flux-system", "gitops")]}):
+        with cluster.api.patched(
+            DEFAULT, {"except": [*before, service_account("flux-system", "gitops")]}
+        ):
             register(cluster, newcomer(cluster), account).passed()
         register(cluster, newcomer(cluster), account).held()

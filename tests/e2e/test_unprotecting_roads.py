@@ -13,10 +13,26 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import ADMIN, APPLY, ENVIRONMENTS, JSON_PATCH, MERGE, NOTED, PROTECTED, TEAM, environment, manifest, unique
+from tests.controlplane.objects import (
+    ADMIN,
+    APPLY,
+    ENVIRONMENTS,
+    JSON_PATCH,
+    MERGE,
+    NOTED,
+    PROTECTED,
+    TEAM,
+    environment,
+    manifest,
+    unique,
+)
 
 # Each time the two ends; the middle is judged by the same rule.
-SCENES = ("Agents", pytest.param("People", marks=pytest.mark.nightly(reason="the level between the two others")), "Everyone")
+SCENES = (
+    "Agents",
+    pytest.param("People", marks=pytest.mark.nightly(reason="the level between the two others")),
+    "Everyone",
+)
 AGENT, HUMAN, MACHINE = "rogue", "alice", "machine"
 HELD_FROM = {"Agents": (AGENT,), "People": (AGENT, HUMAN), "Everyone": (AGENT, HUMAN, MACHINE)}
 WHO = (AGENT, HUMAN, MACHINE)
@@ -25,7 +41,9 @@ WHO = (AGENT, HUMAN, MACHINE)
 def ask(cluster, user, method, url, body=None, kind=MERGE, **params):
     """A dry run of one request."""
     sent = {"fieldManager": "kubectl", "force": "true"} if kind == APPLY else {}
-    return cluster.api_as(user).request(method, url, body, {"dryRun": "All", **sent, **params}, kind)
+    return cluster.api_as(user).request(
+        method, url, body, {"dryRun": "All", **sent, **params}, kind
+    )
 
 
 def verdict(answer):
@@ -35,9 +53,9 @@ def verdict(answer):
     if answer.ok:
         return "passed"
     text = answer.message
-    assert answer.outcome == "Forbidden" or "countersign" in text.lower() or "Agents never" in text, (
-        f"refused by somebody else: {answer.status} {text}"
-    )
+    assert (
+        answer.outcome == "Forbidden" or "countersign" in text.lower() or "Agents never" in text
+    ), f"refused by somebody else: {answer.status} {text}"
     return "never"
 
 
@@ -70,12 +88,26 @@ def scene(request, cluster, machine):
     """One environment, whose fields all belong to the manager `gitops` of server-side apply."""
     team = unique("roads")
     found = Scene(request.param, team, f"{ENVIRONMENTS}/{team}", machine)
-    spec = environment(team, team, found.level, **{"except": [ADMIN]}, approvals={"required": 2, "useWithin": "30m"})
-    cluster.api.request("PATCH", found.environment, spec, {"fieldManager": "gitops", "force": "true"}, APPLY).passed()
+    spec = environment(
+        team,
+        team,
+        found.level,
+        **{"except": [ADMIN]},
+        approvals={"required": 2, "useWithin": "30m"},
+    )
+    cluster.api.request(
+        "PATCH", found.environment, spec, {"fieldManager": "gitops", "force": "true"}, APPLY
+    ).passed()
     try:
         probe = path("namespaces", cluster.namespace("probe", {TEAM: team}))
         for who in HELD_FROM[found.level]:
-            out = partial(cluster.patch, found.user(who), probe, {"metadata": {"labels": {TEAM: None}}}, dry_run=True)
+            out = partial(
+                cluster.patch,
+                found.user(who),
+                probe,
+                {"metadata": {"labels": {TEAM: None}}},
+                dry_run=True,
+            )
             waiting.refused(out, f"{who}'s relabelling under {found.level}")
         yield found
     finally:
@@ -94,10 +126,21 @@ def asked_otherwise(cluster, scene, user, spec):
     live = cluster.api.get(scene.environment)
     bare = {**without(live, "metadata", "status"), "metadata": {"name": scene.team}, "spec": spec}
     return {
-        "PUT": ask(cluster, user, "PUT", scene.environment, {**live, "spec": spec}, "application/json"),
-        "JSON patch": ask(cluster, user, "PATCH", scene.environment, [{"op": "replace", "path": "/spec", "value": spec}], JSON_PATCH),
+        "PUT": ask(
+            cluster, user, "PUT", scene.environment, {**live, "spec": spec}, "application/json"
+        ),
+        "JSON patch": ask(
+            cluster,
+            user,
+            "PATCH",
+            scene.environment,
+            [{"op": "replace", "path": "/spec", "value": spec}],
+            JSON_PATCH,
+        ),
         "server-side apply": ask(cluster, user, "PATCH", scene.environment, bare, APPLY),
-        "apply as another manager": ask(cluster, user, "PATCH", scene.environment, bare, APPLY, fieldManager="helm"),
+        "apply as another manager": ask(
+            cluster, user, "PATCH", scene.environment, bare, APPLY, fieldManager="helm"
+        ),
     }
 
 
@@ -106,9 +149,13 @@ def test_every_other_way_of_writing_is_the_same_change(cluster, scene):
     weaker = {**spec, "approvals": {**spec["approvals"], "required": 1}}
     for who in WHO:
         for way, answer in asked_otherwise(cluster, scene, scene.user(who), weaker).items():
-            assert verdict(answer) == expected(scene.level, who), f"{who} by {way}: {answer.status} {answer.message}"
+            assert verdict(answer) == expected(scene.level, who), (
+                f"{who} by {way}: {answer.status} {answer.message}"
+            )
     for way, answer in asked_otherwise(cluster, scene, scene.user(HUMAN), spec).items():
-        assert answer.ok, f"what changes nothing was refused by {way}: {answer.status} {answer.message}"
+        assert answer.ok, (
+            f"what changes nothing was refused by {way}: {answer.status} {answer.message}"
+        )
 
 
 def test_what_server_side_apply_leaves_out_is_taken_away(cluster, scene):
@@ -118,9 +165,19 @@ def test_what_server_side_apply_leaves_out_is_taken_away(cluster, scene):
     spec = live["spec"]
     shorter = {**bare, "spec": {**spec, "approvals": without(spec["approvals"], "useWithin")}}
     for who in WHO:
-        answer = ask(cluster, scene.user(who), "PATCH", scene.environment, shorter, APPLY, fieldManager="gitops")
+        answer = ask(
+            cluster,
+            scene.user(who),
+            "PATCH",
+            scene.environment,
+            shorter,
+            APPLY,
+            fieldManager="gitops",
+        )
         # `useWithin` has a default, so it is there again, longer than it was.
-        assert verdict(answer) == expected(scene.level, who), f"{who}: {answer.status} {answer.message}"
+        assert verdict(answer) == expected(scene.level, who), (
+            f"{who}: {answer.status} {answer.message}"
+        )
 
 
 def test_status_is_no_way_to_the_spec(cluster, scene):
@@ -128,7 +185,9 @@ def test_status_is_no_way_to_the_spec(cluster, scene):
     for who in WHO:
         bodies = ({"spec": {"mode": "Audit"}}, {"status": {"conditions": []}})
         for body in bodies:
-            answer = cluster.api_as(scene.user(who)).request("PATCH", f"{scene.environment}/status", body, None, MERGE)
+            answer = cluster.api_as(scene.user(who)).request(
+                "PATCH", f"{scene.environment}/status", body, None, MERGE
+            )
             assert not answer.ok, f"{who} wrote a status"
     assert cluster.api.get(scene.environment)["spec"] == before["spec"]
 
@@ -144,8 +203,19 @@ def test_an_environment_deleted(cluster, scene, by):
     cluster.api.patch(scene.environment, {"metadata": {"labels": {"example.com/of": scene.team}}})
     for who in WHO:
         for propagation in ("Foreground", "Background", "Orphan"):
-            answer = ask(cluster, scene.user(who), "DELETE", url, None, "application/json", propagationPolicy=propagation, **params)
-            assert verdict(answer) == expected(scene.level, who), f"{who}: {answer.status} {answer.message}"
+            answer = ask(
+                cluster,
+                scene.user(who),
+                "DELETE",
+                url,
+                None,
+                "application/json",
+                propagationPolicy=propagation,
+                **params,
+            )
+            assert verdict(answer) == expected(scene.level, who), (
+                f"{who}: {answer.status} {answer.message}"
+            )
 
 
 # ── a namespace's labels ──────────────────────────────────────────────────────────────────────────
@@ -165,18 +235,33 @@ def roads_out(cluster, user, name, team):
     live = cluster.api.get(url)
     out, label = relabelled(live, team), {"metadata": {"labels": {TEAM: team}}}
     pointer = f"/metadata/labels/{TEAM.replace('/', '~1')}"
-    json_patch = [{"op": "remove", "path": pointer} if team is None else {"op": "replace", "path": pointer, "value": team}]
-    bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {} if team is None else {TEAM: team}}}
+    json_patch = [
+        {"op": "remove", "path": pointer}
+        if team is None
+        else {"op": "replace", "path": pointer, "value": team}
+    ]
+    bare = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": name, "labels": {} if team is None else {TEAM: team}},
+    }
     roads = {
         "merge patch": ask(cluster, user, "PATCH", url, label),
-        "strategic merge patch": ask(cluster, user, "PATCH", url, label, "application/strategic-merge-patch+json"),
+        "strategic merge patch": ask(
+            cluster, user, "PATCH", url, label, "application/strategic-merge-patch+json"
+        ),
         "JSON patch": ask(cluster, user, "PATCH", url, json_patch, JSON_PATCH),
         "PUT": ask(cluster, user, "PUT", url, out, "application/json"),
         "status, merge patch": ask(cluster, user, "PATCH", f"{url}/status", label),
         "status, PUT": ask(cluster, user, "PUT", f"{url}/status", out, "application/json"),
         "finalize, PUT": ask(cluster, user, "PUT", f"{url}/finalize", out, "application/json"),
         "replace the whole of its labels": ask(
-            cluster, user, "PATCH", url, [{"op": "replace", "path": "/metadata/labels", "value": out["metadata"]["labels"]}], JSON_PATCH
+            cluster,
+            user,
+            "PATCH",
+            url,
+            [{"op": "replace", "path": "/metadata/labels", "value": out["metadata"]["labels"]}],
+            JSON_PATCH,
         ),
     }
     # As the manager that put the label there: leaving it out takes it away.
@@ -189,15 +274,21 @@ def labelled(cluster, team, level):
     name = unique("labelled")
     body = manifest("Namespace", name, labels={TEAM: team})
     url = path("namespaces", name)
-    cluster.api.request("PATCH", url, body, {"fieldManager": "owner", "force": "true"}, APPLY).passed()
+    cluster.api.request(
+        "PATCH", url, body, {"fieldManager": "owner", "force": "true"}, APPLY
+    ).passed()
     waiting.until(
-        lambda: is_marked(cluster.api.get(url), team, level), "the operator was to mark the namespace"
+        lambda: is_marked(cluster.api.get(url), team, level),
+        "the operator was to mark the namespace",
     )  # its writes would conflict with a PUT
     return name
 
 
 def is_marked(namespace, team, level):
-    marks = {**namespace["metadata"].get("labels", {}), **namespace["metadata"].get("annotations", {})}
+    marks = {
+        **namespace["metadata"].get("labels", {}),
+        **namespace["metadata"].get("annotations", {}),
+    }
     return marks.get(PROTECTED, "Agents") == level and team in marks.get(NOTED, "")
 
 
@@ -213,4 +304,6 @@ def test_a_namespace_taken_out_by_its_labels(cluster, scene, team):
             # finalize it is to delete it: held, but from agents.
             assert verdict(answer) != "passed", f"{who} by {road} was let through"
             outright = road.startswith("status") or (road.startswith("finalize") and who == AGENT)
-            assert verdict(answer) == ("never" if outright else "held"), f"{who} by {road}: {answer.message}"
+            assert verdict(answer) == ("never" if outright else "held"), (
+                f"{who} by {road}: {answer.message}"
+            )

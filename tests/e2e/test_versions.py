@@ -28,7 +28,9 @@ MUTATING = path("mutatingadmissionpolicies")
 
 
 def emulate(cluster, version):
-    cluster._local("a flag of the API server").plane.flags_file.write_text(json.dumps({"emulated-version": version}))
+    cluster._local("a flag of the API server").plane.flags_file.write_text(
+        json.dumps({"emulated-version": version})
+    )
 
 
 @pytest.fixture(scope="module")
@@ -44,7 +46,9 @@ def own(tmp_path_factory):
 
 def version(cluster):
     said = cluster.api.get("/version")
-    return f"{said.get('emulationMajor', said['major'])}.{said.get('emulationMinor', said['minor'])}"
+    return (
+        f"{said.get('emulationMajor', said['major'])}.{said.get('emulationMinor', said['minor'])}"
+    )
 
 
 def serves_mutation(cluster):
@@ -64,17 +68,28 @@ def holds(cluster):
     expressions; agents are held, others are not.
     """
     policies = cluster.api.list(path("validatingadmissionpolicies"))
-    assert {"countersign-guards", "countersign-agents", "countersign-label"} <= {policy["metadata"]["name"] for policy in policies}
+    assert {"countersign-guards", "countersign-agents", "countersign-label"} <= {
+        policy["metadata"]["name"] for policy in policies
+    }
     warned = [
-        policy["metadata"]["name"] for policy in policies if policy.get("status", {}).get("typeChecking", {}).get("expressionWarnings")
+        policy["metadata"]["name"]
+        for policy in policies
+        if policy.get("status", {}).get("typeChecking", {}).get("expressionWarnings")
     ]
     assert not warned
     refused = cluster.kubectl("kiro", "delete", "namespace", "agents", "--dry-run=server")
     assert refused.returncode != 0
     assert "would be held until" in refused.stderr
-    assert cluster.kubectl("admin", "delete", "namespace", "agents", "--dry-run=server").returncode == 0
+    assert (
+        cluster.kubectl("admin", "delete", "namespace", "agents", "--dry-run=server").returncode
+        == 0
+    )
     dry = ("delete", "clusterrole", "countersign-operator", "--dry-run=server")
-    waiting.until(lambda: "denied request" in cluster.kubectl("rogue", *dry).stderr, "the guards were to be in force", timeout=20)
+    waiting.until(
+        lambda: "denied request" in cluster.kubectl("rogue", *dry).stderr,
+        "the guards were to be in force",
+        timeout=20,
+    )
 
 
 def test_1_the_oldest_one_which_has_no_mutating_policies(own):
@@ -84,14 +99,22 @@ def test_1_the_oldest_one_which_has_no_mutating_policies(own):
     assert marks(own, "unmarked") == {}
     restored = manifest("Namespace", "restored")
     restored["metadata"]["annotations"] = {CREATED_BY: "system:serviceaccount:agents:kiro"}
-    own.api.request("POST", path("namespaces"), restored).refused("Remove it from files that create namespaces")
-    assert 'countersign_operator_reconciles_total{result="failed"} 0.0' in own.operator_metrics(), own.log("operator")
+    own.api.request("POST", path("namespaces"), restored).refused(
+        "Remove it from files that create namespaces"
+    )
+    assert 'countersign_operator_reconciles_total{result="failed"} 0.0' in own.operator_metrics(), (
+        own.log("operator")
+    )
 
 
 def test_2_the_hardened_profile_with_its_jail_on_the_oldest(own):
     own.reconfigure(profile="hardened")
     emptying = path("validatingadmissionpolicies", "countersign-hardened-emptying")
-    waiting.until(lambda: own.api.exists(emptying), "the hardened profile's policies were to be written", timeout=60)
+    waiting.until(
+        lambda: own.api.exists(emptying),
+        "the hardened profile's policies were to be written",
+        timeout=60,
+    )
     holds(own)
 
 
@@ -102,9 +125,13 @@ def test_3_the_newest_brings_what_was_missing(own):
     own.wait_in_force()
     assert version(own) == NEWEST
     waiting.until(
-        lambda: own.api.request("GET", f"{MUTATING}/countersign-label").ok, "the label's policy was to come with the upgrade", timeout=60
+        lambda: own.api.request("GET", f"{MUTATING}/countersign-label").ok,
+        "the label's policy was to come with the upgrade",
+        timeout=60,
     )
     holds(own)
     waiting.until(
-        lambda: marks(own, "marked") == {"kube-countersign.dev/agent": "rogue"}, "what agents write was to be labelled", timeout=20
+        lambda: marks(own, "marked") == {"kube-countersign.dev/agent": "rogue"},
+        "what agents write was to be labelled",
+        timeout=20,
     )

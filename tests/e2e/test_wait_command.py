@@ -16,11 +16,16 @@ def test_people_decide_while_it_waits(cluster, tmp_path, agrees):
     request = cluster.delete_namespace("kiro", namespace).held()
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(
-            kiro.run, f"kubectl countersign wait {request} -- kubectl delete namespace {namespace} --wait=false 2>&1 | cat"
+            kiro.run,
+            f"kubectl countersign wait {request} -- kubectl delete namespace {namespace} --wait=false 2>&1 | cat",
         )
         cluster.sign_off(request, "bob", reject="" if agrees else "billing is live").passed()
         ran = waiting.result(timeout=60)
-    assert f'namespace "{namespace}" deleted' in ran.text if agrees else 'bob rejected it: "billing is live"' in ran.text, ran.text
+    assert (
+        f'namespace "{namespace}" deleted' in ran.text
+        if agrees
+        else 'bob rejected it: "billing is live"' in ran.text
+    ), ran.text
     there = cluster.api.request("GET", path("namespaces", namespace))
     assert (there.ok and "deletionTimestamp" not in there.body["metadata"]) is not agrees
     again = kiro.run(f"kubectl countersign wait {request} -- kubectl delete namespace {namespace}")

@@ -24,10 +24,19 @@ def settings(person, text):
 def test_defaults_for_kubectl_change_nothing(cluster, admin):
     """Kubernetes itself suggests that a deletion asks first."""
     cluster.namespace("proven")
-    options = {"delete": ("interactive", "true"), "get": ("ignore-not-found", "true"), "create": ("dry-run", "server")}
-    entries = [f"- command: {command}\n  options: [{{name: {name}, default: '{value}'}}]" for command, (name, value) in options.items()]
+    options = {
+        "delete": ("interactive", "true"),
+        "get": ("ignore-not-found", "true"),
+        "create": ("dry-run", "server"),
+    }
+    entries = [
+        f"- command: {command}\n  options: [{{name: {name}, default: '{value}'}}]"
+        for command, (name, value) in options.items()
+    ]
     settings(admin, "\n".join(["defaults:", *entries]))
-    waiting.until(lambda: admin.run("kubectl countersign doctor").code == 0, "doctor was to find all in force")
+    waiting.until(
+        lambda: admin.run("kubectl countersign doctor").code == 0, "doctor was to find all in force"
+    )
     name = unique("defaults")
     ran = admin.run(
         f"kubectl countersign add agent {name} --sponsor alice --yes && kubectl countersign run {name} -- kubectl auth whoami -o yaml"

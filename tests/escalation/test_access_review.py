@@ -12,7 +12,13 @@ from hypothesis import strategies as st
 from countersign.decision.identify import matches
 from countersign.decision.request import UserInfo
 from countersign.escalation.authorizer.access_review import decode, encode
-from countersign.escalation.authorizer.rule import Access, Deny, NoOpinion, authorize, match_condition
+from countersign.escalation.authorizer.rule import (
+    Access,
+    Deny,
+    NoOpinion,
+    authorize,
+    match_condition,
+)
 from countersign.escalation.posture.bypasses import Ground
 from countersign.http.admission_review import ReviewRefused
 from countersign.policies.matching import ACCESS
@@ -27,7 +33,13 @@ REVIEW = {
     "apiVersion": "authorization.k8s.io/v1",
     "metadata": {"creationTimestamp": None},
     "spec": {
-        "resourceAttributes": {"namespace": "payments", "verb": "list", "group": "apps", "version": "v1", "resource": "deployments"},
+        "resourceAttributes": {
+            "namespace": "payments",
+            "verb": "list",
+            "group": "apps",
+            "version": "v1",
+            "resource": "deployments",
+        },
         "user": "system:serviceaccount:agents:kiro",
         "groups": ["system:serviceaccounts", "system:authenticated"],
         "extra": {"authentication.kubernetes.io/pod-name": ["kiro-0"]},
@@ -40,7 +52,9 @@ REVIEW = {
 def review(**spec):
     """The review with other members of its spec; None takes one away."""
     changed = {**REVIEW["spec"], **spec}
-    return json.dumps({**REVIEW, "spec": {key: value for key, value in changed.items() if value is not None}}).encode()
+    return json.dumps(
+        {**REVIEW, "spec": {key: value for key, value in changed.items() if value is not None}}
+    ).encode()
 
 
 def test_a_review_as_the_api_server_sends_it():
@@ -57,13 +71,24 @@ def test_a_review_as_the_api_server_sends_it():
 
 def test_what_the_api_server_leaves_out_is_empty():
     spec = {"user": "kiro", "resourceAttributes": {"verb": "impersonate", "resource": "users"}}
-    assert decode(json.dumps({**REVIEW, "spec": spec}).encode()) == (UserInfo("kiro"), Access("impersonate", "", "users"))
+    assert decode(json.dumps({**REVIEW, "spec": spec}).encode()) == (
+        UserInfo("kiro"),
+        Access("impersonate", "", "users"),
+    )
 
 
 def test_a_path_is_no_resource():
-    asked = review(resourceAttributes=None, nonResourceAttributes={"path": "/metrics", "verb": "get"})
+    asked = review(
+        resourceAttributes=None, nonResourceAttributes={"path": "/metrics", "verb": "get"}
+    )
     assert decode(asked)[1] == Access("get")
-    assert evaluate(CONDITION, request={"user": "x", "nonResourceAttributes": {"verb": "get", "path": "/metrics"}}) is False
+    assert (
+        evaluate(
+            CONDITION,
+            request={"user": "x", "nonResourceAttributes": {"verb": "get", "path": "/metrics"}},
+        )
+        is False
+    )
 
 
 BAD = {
@@ -77,9 +102,18 @@ BAD = {
     "extra with a text": (review(extra={"k": "v"}), "extra"),
     "no verb": (review(resourceAttributes={"resource": "users"}), "`verb`"),
     "neither attributes": (review(resourceAttributes=None), "spec.resourceAttributes"),
-    "both attributes": (review(nonResourceAttributes={"path": "/", "verb": "get"}), "must have either"),
-    "another version": (json.dumps({**REVIEW, "apiVersion": "authorization.k8s.io/v1beta1"}).encode(), "subjectAccessReviewVersion"),
-    "an admission review": (json.dumps({**REVIEW, "kind": "AdmissionReview"}).encode(), "AdmissionReview"),
+    "both attributes": (
+        review(nonResourceAttributes={"path": "/", "verb": "get"}),
+        "must have either",
+    ),
+    "another version": (
+        json.dumps({**REVIEW, "apiVersion": "authorization.k8s.io/v1beta1"}).encode(),
+        "subjectAccessReviewVersion",
+    ),
+    "an admission review": (
+        json.dumps({**REVIEW, "kind": "AdmissionReview"}).encode(),
+        "AdmissionReview",
+    ),
     "two reviews": (review() + review(), "trailing"),
     "half a character": (review(user="x").replace(b'"x"', b'"\xff"'), "utf-8|UTF-8"),
 }
@@ -132,10 +166,31 @@ some = st.sampled_from
 accesses = st.builds(
     Access,
     verb=some(
-        ["get", "list", "watch", "create", "patch", "delete", "*", "impersonate", "impersonate:x", "bind", "sign", "approve", "escalate"]
+        [
+            "get",
+            "list",
+            "watch",
+            "create",
+            "patch",
+            "delete",
+            "*",
+            "impersonate",
+            "impersonate:x",
+            "bind",
+            "sign",
+            "approve",
+            "escalate",
+        ]
     ),
     group=some(
-        ["", "apps", "rbac.authorization.k8s.io", "certificates.k8s.io", "admissionregistration.k8s.io", "flowcontrol.apiserver.k8s.io"]
+        [
+            "",
+            "apps",
+            "rbac.authorization.k8s.io",
+            "certificates.k8s.io",
+            "admissionregistration.k8s.io",
+            "flowcontrol.apiserver.k8s.io",
+        ]
     ),
     resource=some(["secrets", "nodes", "serviceaccounts", "users", "roles", "*"]),
     subresource=some(["", "proxy", "token", "checkpoint", "status"]),
@@ -146,7 +201,9 @@ accesses = st.builds(
 
 @given(accesses)
 def test_exactly_what_is_denied_reaches_us(access):
-    assert evaluate(CONDITION, request=asked_about(access)) is isinstance(authorize(access, KIRO, "countersign"), Deny)
+    assert evaluate(CONDITION, request=asked_about(access)) is isinstance(
+        authorize(access, KIRO, "countersign"), Deny
+    )
 
 
 @pytest.mark.parametrize("where", ["countersign", "o'brien", 'a"b'])
@@ -156,8 +213,14 @@ def test_our_namespace_is_a_literal(where):
     assert evaluate(match_condition("elsewhere"), request=asked_about(access)) is False
 
 
-@pytest.mark.parametrize(("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES])
+@pytest.mark.parametrize(
+    ("subject", "who", "expected"), [pytest.param(*row[1:], id=row[0]) for row in MATCHES]
+)
 def test_agents_are_known_in_a_subject_access_review(subject, who, expected):
     [shard] = deal([identity("kiro", subject)], ACCESS).shards
-    request = {"user": who.username, "groups": sorted(who.groups), "extra": {key: list(values) for key, values in who.extra.items()}}
+    request = {
+        "user": who.username,
+        "groups": sorted(who.groups),
+        "extra": {key: list(values) for key, values in who.extra.items()},
+    }
     assert evaluate(shard.matches, request=request) is expected is matches(subject, who)

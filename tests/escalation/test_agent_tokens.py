@@ -8,18 +8,36 @@ import pytest
 from countersign.escalation.agent_tokens import NAME
 from countersign.policies.shards import SHARD_NAMES
 from countersign.resources.types import Meta, Mode, Reviewer, Subject, SubjectKind
-from tests.policies._cluster import ADMIN, ALICE, DEFAULT, DEPLOYER, IDENTITIES, KIRO, MARKED, ROGUE, SITE
+from tests.policies._cluster import (
+    ADMIN,
+    ALICE,
+    DEFAULT,
+    DEPLOYER,
+    IDENTITIES,
+    KIRO,
+    MARKED,
+    ROGUE,
+    SITE,
+)
 from tests.support.admission import Ask, paid_for, refusals
 from tests.support.door import guards
 from tests.support.objects import account, identity
 
 BOB, CAROL = "bob@example.com", "carol@example.com"
-REVIEWERS = (Reviewer(Meta("alice"), (ALICE, "alice-admin")), Reviewer(Meta("bob"), (BOB,)), Reviewer(Meta("carol"), (CAROL,)))
+REVIEWERS = (
+    Reviewer(Meta("alice"), (ALICE, "alice-admin")),
+    Reviewer(Meta("bob"), (BOB,)),
+    Reviewer(Meta("carol"), (CAROL,)),
+)
 KUBELET = "system:node:worker-1"
 
 
 def built(*identities, reviewers=REVIEWERS):
-    return tuple(guard for guard in guards(SITE, identities or IDENTITIES, (DEFAULT,), reviewers) if guard.name == NAME)
+    return tuple(
+        guard
+        for guard in guards(SITE, identities or IDENTITIES, (DEFAULT,), reviewers)
+        if guard.name == NAME
+    )
 
 
 ALL = built()
@@ -30,18 +48,39 @@ def token(user, name, place="agents"):
 
 
 def secret(user, account, operation="CREATE", kind="kubernetes.io/service-account-token"):
-    body = {"metadata": {"name": "x", "annotations": {"kubernetes.io/service-account.name": account}}, "type": kind}
-    return Ask(user, operation, "secrets", body, body if operation == "UPDATE" else None, namespace="agents", name="x")
+    body = {
+        "metadata": {"name": "x", "annotations": {"kubernetes.io/service-account.name": account}},
+        "type": kind,
+    }
+    return Ask(
+        user,
+        operation,
+        "secrets",
+        body,
+        body if operation == "UPDATE" else None,
+        namespace="agents",
+        name="x",
+    )
 
 
 def test_a_reviewer_gets_no_token_of_anothers_agent():
-    for asked in (token(BOB, "kiro"), token(CAROL, "rogue"), secret(BOB, "kiro"), secret(BOB, "kiro", "UPDATE")):
+    for asked in (
+        token(BOB, "kiro"),
+        token(CAROL, "rogue"),
+        secret(BOB, "kiro"),
+        secret(BOB, "kiro", "UPDATE"),
+    ):
         [said] = refusals(ALL, asked)
         assert "ask a sponsor of this agent" in said
 
 
 def test_a_sponsor_does_under_each_username():
-    for asked in (token(ALICE, "kiro"), token("alice-admin", "kiro"), token(BOB, "rogue"), secret(ALICE, "kiro")):
+    for asked in (
+        token(ALICE, "kiro"),
+        token("alice-admin", "kiro"),
+        token(BOB, "rogue"),
+        secret(ALICE, "kiro"),
+    ):
         assert refusals(ALL, asked) == []
 
 
@@ -63,7 +102,11 @@ def test_nobody_else_is_refused(user):
 
 
 def test_other_accounts_and_other_secrets():
-    for asked in (token(BOB, "builder"), secret(BOB, "builder"), secret(BOB, "kiro", kind="Opaque")):
+    for asked in (
+        token(BOB, "builder"),
+        secret(BOB, "builder"),
+        secret(BOB, "kiro", kind="Opaque"),
+    ):
         assert refusals(ALL, asked) == []
 
 
@@ -90,7 +133,9 @@ def test_however_the_account_is_known(subject):
     whole = built(identity("all", subject))
     assert refusals(whole, token(BOB, "kiro"))
     assert refusals(whole, token(ALICE, "kiro")) == []
-    assert refusals(whole, secret(BOB, "kiro", kind="Opaque")) == [], "a Secret without a token is nobody's account"
+    assert refusals(whole, secret(BOB, "kiro", kind="Opaque")) == [], (
+        "a Secret without a token is nobody's account"
+    )
 
 
 def test_sponsor_of_one_of_its_identities_is_enough():
@@ -107,15 +152,31 @@ def test_while_nothing_is_enforced_it_only_warns():
 
 
 def test_of_very_many_agents_and_reviewers():
-    many = [identity(f"a{index:05}", sponsors=("alice", f"r{index % 3000}")) for index in range(SHARD_NAMES * 4)]
-    people = (*REVIEWERS, *(Reviewer(Meta(f"r{index}"), (f"reviewer-{index}@example.com",)) for index in range(3000)))
+    many = [
+        identity(f"a{index:05}", sponsors=("alice", f"r{index % 3000}"))
+        for index in range(SHARD_NAMES * 4)
+    ]
+    people = (
+        *REVIEWERS,
+        *(Reviewer(Meta(f"r{index}"), (f"reviewer-{index}@example.com",)) for index in range(3000)),
+    )
     whole = built(*many, reviewers=people)
     last = f"a{SHARD_NAMES * 4 - 1:05}"
-    assert refusals(whole, token(ALICE, last)) == refusals(whole, token("reviewer-2999@example.com", last)) == []
+    assert (
+        refusals(whole, token(ALICE, last))
+        == refusals(whole, token("reviewer-2999@example.com", last))
+        == []
+    )
     assert refusals(whole, token(BOB, last))
     assert refusals(whole, token(KUBELET, last)) == []
     [spec] = [guard.body["spec"] for guard in whole if not guard.kind.endswith("Binding")]
-    assert max(len(each["expression"]) for each in [*spec["variables"], *spec["matchConditions"], *spec["validations"]]) < 100_000
+    assert (
+        max(
+            len(each["expression"])
+            for each in [*spec["variables"], *spec["matchConditions"], *spec["validations"]]
+        )
+        < 100_000
+    )
     assert len(json.dumps(spec)) < 1_500_000
 
 
@@ -127,7 +188,10 @@ def borrowing(*identities):
 
 
 def pod(user, account):
-    body = {"metadata": {"name": "x", "labels": MARKED}, "spec": {"serviceAccountName": account, "containers": []}}
+    body = {
+        "metadata": {"name": "x", "labels": MARKED},
+        "spec": {"serviceAccountName": account, "containers": []},
+    }
     return Ask(user, "CREATE", "pods", body, namespace="agents", name="x")
 
 
@@ -145,5 +209,11 @@ def test_an_agent_becomes_no_other(ask):
 
 def test_accounts_of_one_identity_are_one_agent():
     both = replace(IDENTITIES[0], subjects=(*IDENTITIES[0].subjects, *IDENTITIES[1].subjects))
-    assert refusals(borrowing(both), token(ROGUE, "kiro")) == refusals(borrowing(both), token(KIRO, "rogue")) == []
-    assert refusals(borrowing(both, IDENTITIES[1]), token(ROGUE, "kiro")), "others may sign for rogue as what else it is"
+    assert (
+        refusals(borrowing(both), token(ROGUE, "kiro"))
+        == refusals(borrowing(both), token(KIRO, "rogue"))
+        == []
+    )
+    assert refusals(borrowing(both, IDENTITIES[1]), token(ROGUE, "kiro")), (
+        "others may sign for rogue as what else it is"
+    )

@@ -78,7 +78,9 @@ ROWS = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("one", "within", "found"), [pytest.param(*row[1:], id=row[0]) for row in ROWS])
+@pytest.mark.parametrize(
+    ("one", "within", "found"), [pytest.param(*row[1:], id=row[0]) for row in ROWS]
+)
 def test_a_right_opens_its_bypass_and_no_other(one, within, found):
     posture = of(one, within=within)
     assert names(posture) == ([found] if found else [])
@@ -87,7 +89,9 @@ def test_a_right_opens_its_bypass_and_no_other(one, within, found):
 
 def test_a_cluster_admin_has_every_bypass_the_gravest_first():
     posture = of(EVERYTHING)
-    assert names(posture) == [bypass.name for bypass in BYPASSES if bypass.rights and bypass.refused is not Refused.ALWAYS]
+    assert names(posture) == [
+        bypass.name for bypass in BYPASSES if bypass.rights and bypass.refused is not Refused.ALWAYS
+    ]
     assert posture.worst is posture.open[0]
 
 
@@ -106,16 +110,28 @@ def test_a_cluster_admin_has_every_bypass_the_gravest_first():
 def test_to_bind_a_role_that_only_reads_is_harmless(bound, opens):
     def posture_of(right):
         roles = {RoleRef("", "r"): (right,), **({RoleRef("", "view"): (bound,)} if bound else {})}
-        return assess(identity(), Rbac(roles, [Binding("", "b", RoleRef("", "r"), users=(KIRO,))]), TERMS)
+        return assess(
+            identity(), Rbac(roles, [Binding("", "b", RoleRef("", "r"), users=(KIRO,))]), TERMS
+        )
 
     assert posture_of(rule("bind", "clusterroles", RBAC, names="view")).held is not opens
-    for more in (rule("bind", "clusterroles", RBAC), rule("escalate", "clusterroles", RBAC, names="view")):
+    for more in (
+        rule("bind", "clusterroles", RBAC),
+        rule("escalate", "clusterroles", RBAC, names="view"),
+    ):
         assert not posture_of(more).held
 
 
 def test_a_namespace_that_is_all_its_own():
-    rules = (rule("create", "serviceaccounts/token pods pods/exec"), rule("get", "secrets"), rule("impersonate", "serviceaccounts"))
-    own = [identity("kiro", account("agents", "*")), identity("kiro", Subject(SubjectKind.GROUP, "system:serviceaccounts:agents"))]
+    rules = (
+        rule("create", "serviceaccounts/token pods pods/exec"),
+        rule("get", "secrets"),
+        rule("impersonate", "serviceaccounts"),
+    )
+    own = [
+        identity("kiro", account("agents", "*")),
+        identity("kiro", Subject(SubjectKind.GROUP, "system:serviceaccounts:agents")),
+    ]
     for who in own:
         assert names(of(*rules, within="agents", who=who)) == []
         assert len(names(of(*rules, within="shop", who=who))) == 5
@@ -142,13 +158,20 @@ WHO = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("subject", "rbac", "found"), [pytest.param(*row[1:], id=row[0]) for row in WHO])
+@pytest.mark.parametrize(
+    ("subject", "rbac", "found"), [pytest.param(*row[1:], id=row[0]) for row in WHO]
+)
 def test_which_bindings_are_an_agents(subject, rbac, found):
     assert assess(identity("x", subject), rbac, TERMS).held is not found
 
 
 def test_of_whom_an_authorizer_is_asked():
-    who = identity("x", account("agents", "kiro"), Subject(SubjectKind.USER, "a*b", extra={"role": ("kiro-*",)}), account("ai", "*"))
+    who = identity(
+        "x",
+        account("agents", "kiro"),
+        Subject(SubjectKind.USER, "a*b", extra={"role": ("kiro-*",)}),
+        account("ai", "*"),
+    )
     assert [(user.username, dict(user.extra)) for user in bearers(who, rights(MINT))] == [
         ("system:anonymous", {}),
         (KIRO, {}),
@@ -162,14 +185,24 @@ def test_of_whom_an_authorizer_is_asked():
 
 def test_policies_close_what_they_refuse_once_an_environment_enforces():
     standard = replace(TERMS, enforced=True)
-    left = ["CanImpersonate", "CanWritePolicies", "CanGrantAnyRight", "CanEnterNodes", "CanDeleteUnread", "CanEnterPods", "CanReadSecrets"]
+    left = [
+        "CanImpersonate",
+        "CanWritePolicies",
+        "CanGrantAnyRight",
+        "CanEnterNodes",
+        "CanDeleteUnread",
+        "CanEnterPods",
+        "CanReadSecrets",
+    ]
     assert names(of(EVERYTHING, terms=standard)) == [*left, "CanEmpty"]
     assert names(of(EVERYTHING, terms=replace(standard, profile=Profile.HARDENED))) == left
     assert of(MINT, terms=standard).held
 
 
 def test_the_policy_jail_closes_writes_to_policies_for_whom_it_names():
-    write = rule("update create", "validatingadmissionpolicies mutatingwebhookconfigurations", ADMISSION)
+    write = rule(
+        "update create", "validatingadmissionpolicies mutatingwebhookconfigurations", ADMISSION
+    )
     assert of(write, terms=replace(TERMS, jailed=frozenset({"kiro"}))).held
     assert not of(write, terms=replace(TERMS, jailed=frozenset({"lint"}))).held
 
@@ -180,21 +213,40 @@ def test_an_authorizer_closes_what_it_refuses():
     assert RbacRequest("impersonate", "", "groups") in asked
     refused = dict.fromkeys(asked, False)
     assert assess(identity(), rbac, TERMS, refused) == Posture(())
-    assert not assess(identity(), rbac, TERMS, refused | {RbacRequest("impersonate", "", "users"): True}).held
-    unanswered = {request: answer for request, answer in refused.items() if request.resource != "users"}
-    assert not assess(identity(), rbac, TERMS, unanswered).held, "what nobody has said is not refused"
+    assert not assess(
+        identity(), rbac, TERMS, refused | {RbacRequest("impersonate", "", "users"): True}
+    ).held
+    unanswered = {
+        request: answer for request, answer in refused.items() if request.resource != "users"
+    }
+    assert not assess(identity(), rbac, TERMS, unanswered).held, (
+        "what nobody has said is not refused"
+    )
 
 
 def test_an_authorizer_that_allows_more_than_rbac():
     nothing = Rbac({}, [])
-    answers = {request: request.verb == "impersonate" for request in questions(assess(identity(), nothing, TERMS))}
+    answers = {
+        request: request.verb == "impersonate"
+        for request in questions(assess(identity(), nothing, TERMS))
+    }
     posture = assess(identity(), nothing, TERMS, answers)
     assert names(posture) == ["CanImpersonate"]
     assert "another authorizer than RBAC" in posture.open[0].sentence
 
 
 _WORDS = st.sampled_from(["create", "get", "update", "delete", "impersonate", "bind", "*"])
-_KINDS = st.sampled_from(["users", "serviceaccounts", "serviceaccounts/token", "clusterroles", "nodes/proxy", "secrets", "*"])
+_KINDS = st.sampled_from(
+    [
+        "users",
+        "serviceaccounts",
+        "serviceaccounts/token",
+        "clusterroles",
+        "nodes/proxy",
+        "secrets",
+        "*",
+    ]
+)
 _RULES = st.builds(
     PolicyRule,
     st.frozensets(_WORDS, min_size=1, max_size=3),
@@ -202,14 +254,21 @@ _RULES = st.builds(
     st.frozensets(_KINDS, min_size=1, max_size=3),
     st.frozensets(st.sampled_from(["kiro", "alice"]), max_size=1),
 )
-_BOUND = st.tuples(st.sampled_from(["", "shop", "agents"]), st.sampled_from([KIRO, "alice", "system:anonymous"]), _RULES)
+_BOUND = st.tuples(
+    st.sampled_from(["", "shop", "agents"]),
+    st.sampled_from([KIRO, "alice", "system:anonymous"]),
+    _RULES,
+)
 
 
 @given(st.lists(_BOUND, max_size=4), _BOUND)
 def test_another_binding_never_lessens_what_an_agent_could_do(some, one):
     def posture(bound):
         roles = {RoleRef("", str(number)): (each,) for number, (_, _, each) in enumerate(bound)}
-        bindings = [Binding(where, "b", RoleRef("", str(number)), users=(user,)) for number, (where, user, _) in enumerate(bound)]
+        bindings = [
+            Binding(where, "b", RoleRef("", str(number)), users=(user,))
+            for number, (where, user, _) in enumerate(bound)
+        ]
         return assess(identity(), Rbac(roles, bindings), TERMS)
 
     assert set(names(posture(some))) <= set(names(posture([*some, one])))

@@ -34,15 +34,24 @@ def lines(replica):
 
 
 def opinions(replica):
-    return {name.removeprefix(OPINIONS): value for name, value in shown(replica.metrics).items() if name.startswith(OPINIONS)}
+    return {
+        name.removeprefix(OPINIONS): value
+        for name, value in shown(replica.metrics).items()
+        if name.startswith(OPINIONS)
+    }
 
 
 def test_a_denial_is_recorded_with_who_and_what(replica):
-    who = user(KIRO, "system:serviceaccounts", **{"authentication.kubernetes.io/pod-name": ("kiro-0",)})
+    who = user(
+        KIRO, "system:serviceaccounts", **{"authentication.kubernetes.io/pod-name": ("kiro-0",)}
+    )
     opinion = replica.authorizing.authorize(who, AS_ALICE)
     assert isinstance(opinion, Deny)
     [record] = lines(replica)
-    assert {key: record[key] for key in ("user", "agents", "sponsors", "decision", "reason", "serviceAccount", "pod")} == {
+    assert {
+        key: record[key]
+        for key in ("user", "agents", "sponsors", "decision", "reason", "serviceAccount", "pod")
+    } == {
         "user": KIRO,
         "agents": ["kiro"],
         "sponsors": ["alice"],
@@ -51,7 +60,14 @@ def test_a_denial_is_recorded_with_who_and_what(replica):
         "serviceAccount": "agents/kiro",
         "pod": "kiro-0",
     }
-    assert record["access"] == {"verb": "impersonate", "group": "", "version": "", "resource": "users", "namespace": "", "name": "alice"}
+    assert record["access"] == {
+        "verb": "impersonate",
+        "group": "",
+        "version": "",
+        "resource": "users",
+        "namespace": "",
+        "name": "alice",
+    }
     assert opinions(replica) == {'{denied="true",ground="Impersonation"}': 1}
 
 
@@ -64,22 +80,31 @@ def test_the_log_still_verifies(replica):
 
 
 def test_a_record_names_the_subresource(replica):
-    replica.authorizing.authorize(user(KIRO), Access("get", "", "nodes", "v1", "proxy", name="node-1"))
+    replica.authorizing.authorize(
+        user(KIRO), Access("get", "", "nodes", "v1", "proxy", name="node-1")
+    )
     assert lines(replica)[-1]["access"]["resource"] == "nodes/proxy"
 
 
 def test_forged_reviews_do_not_fill_the_log(replica):
     """Everybody who reaches the port may post one. No API server sends such names."""
     long = "x" * 1_000_000
-    replica.authorizing.authorize(user(KIRO), Access(f"impersonate{long}", long, long, long, long, long, long))
+    replica.authorizing.authorize(
+        user(KIRO), Access(f"impersonate{long}", long, long, long, long, long, long)
+    )
     assert len(replica.log.lines[-1]) < 50_000
 
 
 @pytest.mark.parametrize("access", [DEPLOY, Access("get")])
 def test_no_opinion_is_counted_and_not_recorded(replica, access):
     assert replica.authorizing.authorize(user(KIRO), access) == NoOpinion(Ground.ORDINARY)
-    assert replica.authorizing.authorize(user("alice@example.com"), AS_ALICE) == NoOpinion(Ground.NO_AGENT)
-    assert opinions(replica) == {'{denied="false",ground="Ordinary"}': 1, '{denied="false",ground="NoAgent"}': 1}
+    assert replica.authorizing.authorize(user("alice@example.com"), AS_ALICE) == NoOpinion(
+        Ground.NO_AGENT
+    )
+    assert opinions(replica) == {
+        '{denied="false",ground="Ordinary"}': 1,
+        '{denied="false",ground="NoAgent"}': 1,
+    }
     assert lines(replica) == []
 
 
@@ -88,7 +113,10 @@ def test_what_the_operator_wonders_is_answered_alike_and_is_nobodys_attempt(repl
     asked, access = decode(json.dumps(review).encode())
     assert isinstance(replica.authorizing.authorize(asked, access), Deny)
     assert lines(replica) == []
-    assert (opinions(replica), shown(replica.metrics)["countersign_authorizer_questions_total"]) == ({}, 1)
+    assert (
+        opinions(replica),
+        shown(replica.metrics)["countersign_authorizer_questions_total"],
+    ) == ({}, 1)
 
 
 @pytest.mark.parametrize("access", [AS_ALICE, DEPLOY])

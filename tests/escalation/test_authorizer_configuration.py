@@ -8,14 +8,25 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from countersign.escalation.authorizer.configuration import CONFIGURATION_FILE, KUBECONFIG_FILE, AuthorizerSite, Endpoint, files
+from countersign.escalation.authorizer.configuration import (
+    CONFIGURATION_FILE,
+    KUBECONFIG_FILE,
+    AuthorizerSite,
+    Endpoint,
+    files,
+)
 from countersign.policies.shards import MAX_SHARDS
 from countersign.resources.types import Subject, SubjectKind
 from tests.policies._cluster import crowd
 from tests.support.cel import evaluate
 from tests.support.objects import identity
 
-SITE = AuthorizerSite("countersign", "/etc/kubernetes/countersign", Endpoint.of_service("10.96.7.7", "countersign"), b"PEM")
+SITE = AuthorizerSite(
+    "countersign",
+    "/etc/kubernetes/countersign",
+    Endpoint.of_service("10.96.7.7", "countersign"),
+    b"PEM",
+)
 
 # Of WebhookConfiguration, what Kubernetes 1.33 has (apiserver.config.k8s.io/v1): it refuses the
 # whole file for a field that it does not know.
@@ -36,12 +47,19 @@ def configuration(*identities, site=SITE):
 
 
 def webhooks(*identities, site=SITE):
-    return [each for each in configuration(*identities, site=site)["authorizers"] if each["type"] == "Webhook"]
+    return [
+        each
+        for each in configuration(*identities, site=site)["authorizers"]
+        if each["type"] == "Webhook"
+    ]
 
 
 def test_ours_stands_before_rbac_and_denies_when_it_fails():
     read = configuration(identity("kiro"))
-    assert (read["apiVersion"], read["kind"]) == ("apiserver.config.k8s.io/v1", "AuthorizationConfiguration")
+    assert (read["apiVersion"], read["kind"]) == (
+        "apiserver.config.k8s.io/v1",
+        "AuthorizationConfiguration",
+    )
     assert [(each["type"], each["name"]) for each in read["authorizers"]] == [
         ("Node", "node"),
         ("Webhook", "countersign"),
@@ -50,7 +68,10 @@ def test_ours_stands_before_rbac_and_denies_when_it_fails():
     [ours] = webhooks(identity("kiro"))
     assert ours["webhook"].keys() == FIELDS
     assert ours["webhook"]["failurePolicy"] == "Deny"
-    assert ours["webhook"]["connectionInfo"] == {"type": "KubeConfigFile", "kubeConfigFile": "/etc/kubernetes/countersign/kubeconfig"}
+    assert ours["webhook"]["connectionInfo"] == {
+        "type": "KubeConfigFile",
+        "kubeConfigFile": "/etc/kubernetes/countersign/kubeconfig",
+    }
     assert {ours["webhook"][each] for each in ("authorizedTTL", "unauthorizedTTL")} == {"1s"}
 
 
@@ -59,9 +80,20 @@ def test_nobody_is_asked_about_while_there_is_no_agent():
 
 
 def matches(webhook, user, verb):
-    attributes = {"verb": verb, "group": "", "version": "v1", "resource": "users", "subresource": "", "namespace": "", "name": "alice"}
+    attributes = {
+        "verb": verb,
+        "group": "",
+        "version": "v1",
+        "resource": "users",
+        "subresource": "",
+        "namespace": "",
+        "name": "alice",
+    }
     request = {"user": user, "groups": [], "extra": {}, "resourceAttributes": attributes}
-    return all(evaluate(each["expression"], request=request) for each in webhook["webhook"]["matchConditions"])
+    return all(
+        evaluate(each["expression"], request=request)
+        for each in webhook["webhook"]["matchConditions"]
+    )
 
 
 def test_only_agents_and_only_what_may_be_denied():
@@ -82,7 +114,10 @@ def test_what_is_most_often_false_is_asked_first():
 
 
 def test_a_new_kubeconfig_changes_the_configuration_so_that_it_is_read():
-    before, after = webhooks(identity("kiro")), webhooks(identity("kiro"), site=replace(SITE, ca_bundle=b"NEW"))
+    before, after = (
+        webhooks(identity("kiro")),
+        webhooks(identity("kiro"), site=replace(SITE, ca_bundle=b"NEW")),
+    )
     assert before != after
     assert matches(after[0], "system:serviceaccount:agents:kiro", "impersonate")
 
@@ -90,9 +125,21 @@ def test_a_new_kubeconfig_changes_the_configuration_so_that_it_is_read():
 @pytest.mark.parametrize(
     ("endpoint", "server", "name"),
     [
-        (Endpoint.of_service("10.96.7.7", "countersign"), "https://10.96.7.7/authorize", "countersign-webhook.countersign.svc"),
-        (Endpoint.of_service("fd00::7", "guards"), "https://[fd00::7]/authorize", "countersign-webhook.guards.svc"),
-        (Endpoint.beside("https://127.0.0.1:8443/validate"), "https://127.0.0.1:8443/authorize", None),
+        (
+            Endpoint.of_service("10.96.7.7", "countersign"),
+            "https://10.96.7.7/authorize",
+            "countersign-webhook.countersign.svc",
+        ),
+        (
+            Endpoint.of_service("fd00::7", "guards"),
+            "https://[fd00::7]/authorize",
+            "countersign-webhook.guards.svc",
+        ),
+        (
+            Endpoint.beside("https://127.0.0.1:8443/validate"),
+            "https://127.0.0.1:8443/authorize",
+            None,
+        ),
         (Endpoint.beside("https://[::1]:8443/validate"), "https://[::1]:8443/authorize", None),
     ],
 )
@@ -120,7 +167,22 @@ def test_the_kubeconfig_where_a_client_certificate_is_asked_for():
     ]
 
 
-NASTY = ['a"b', "a\\b", "a\nb", "a: b", "- x", "#", "\u2028", "\U0001f600", "{{x}}", "é", "%", "!tag", "\x7f", "a'b"]
+NASTY = [
+    'a"b',
+    "a\\b",
+    "a\nb",
+    "a: b",
+    "- x",
+    "#",
+    "\u2028",
+    "\U0001f600",
+    "{{x}}",
+    "é",
+    "%",
+    "!tag",
+    "\x7f",
+    "a'b",
+]
 
 
 @pytest.mark.parametrize("name", NASTY, ids=ascii)
@@ -138,18 +200,30 @@ def test_many_agents_are_dealt_over_entries_that_the_api_server_takes():
     """
     identities = crowd(6500, length=24)
     found = webhooks(*identities)
-    assert [each["name"] for each in found] == ["countersign", *(f"countersign-{index}" for index in range(1, MAX_SHARDS))]
-    assert all(len(each["expression"]) < 100_000 for hook in found for each in hook["webhook"]["matchConditions"])
+    assert [each["name"] for each in found] == [
+        "countersign",
+        *(f"countersign-{index}" for index in range(1, MAX_SHARDS)),
+    ]
+    assert all(
+        len(each["expression"]) < 100_000
+        for hook in found
+        for each in hook["webhook"]["matchConditions"]
+    )
     assert sum(len(text) for text in files(SITE, identities).values()) < 1024 * 1024
     last = f"system:serviceaccount:ns:{6499:024}"
-    assert [matches(hook, last, "impersonate") for hook in found] == [False] * (MAX_SHARDS - 1) + [True]
+    assert [matches(hook, last, "impersonate") for hook in found] == [False] * (MAX_SHARDS - 1) + [
+        True
+    ]
 
 
 def test_the_worst_names_fit_a_config_map_too():
     """Quotes double when they stand in CEL in YAML; so much as the shards take of them still
     fits.
     """
-    worst = [identity(f"w{number}", Subject(SubjectKind.USER, f"{number}{chr(92) * 900}")) for number in range(400)]
+    worst = [
+        identity(f"w{number}", Subject(SubjectKind.USER, f"{number}{chr(92) * 900}"))
+        for number in range(400)
+    ]
     assert sum(len(text) for text in files(SITE, worst).values()) < 1024 * 1024
 
 

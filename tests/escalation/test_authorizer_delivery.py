@@ -8,7 +8,13 @@ import subprocess
 
 import pytest
 
-from countersign.escalation.authorizer.configuration import CONFIGURATION_FILE, KUBECONFIG_FILE, AuthorizerSite, Endpoint, files
+from countersign.escalation.authorizer.configuration import (
+    CONFIGURATION_FILE,
+    KUBECONFIG_FILE,
+    AuthorizerSite,
+    Endpoint,
+    files,
+)
 from tests.controlplane.paths import ROOT
 from tests.support.objects import identity
 
@@ -33,13 +39,24 @@ class Host:
 
     def authority(self, ca_bundle):
         """The operator writes its files with this authority."""
-        site = AuthorizerSite("countersign", "/etc/kubernetes/countersign", Endpoint.of_service("10.96.7.7", "countersign"), ca_bundle)
+        site = AuthorizerSite(
+            "countersign",
+            "/etc/kubernetes/countersign",
+            Endpoint.of_service("10.96.7.7", "countersign"),
+            ca_bundle,
+        )
         for name, text in files(site, [identity("kiro")]).items():
             (self.cluster / name).write_text(text)
 
     def timer(self):
         env = {"PATH": f"{self._bin}:{os.environ['PATH']}", "CLUSTER": str(self.cluster)}
-        done = subprocess.run([ROOT / "deploy/authorizer-files", self.folder], env=env, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [ROOT / "deploy/authorizer-files", self.folder],
+            env=env,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         assert done.returncode == 0, done.stderr
         return done
 
@@ -74,6 +91,8 @@ def test_after_a_new_authority_the_documented_repair_changes_the_configuration(h
     before = (host.folder / CONFIGURATION_FILE).read_text()
     (host.folder / KUBECONFIG_FILE).unlink()
     host.timer()
-    assert (host.folder / KUBECONFIG_FILE).read_bytes() == (host.cluster / KUBECONFIG_FILE).read_bytes()
+    assert (host.folder / KUBECONFIG_FILE).read_bytes() == (
+        host.cluster / KUBECONFIG_FILE
+    ).read_bytes()
     assert (host.folder / CONFIGURATION_FILE).read_text() != before
     assert host.names_its_kubeconfig()

@@ -16,7 +16,9 @@ SERVICE = "/api/v1/namespaces/countersign/services/countersign-webhook"
 def cluster(**objects):
     """With the chart's ConfigMap, and our Service."""
     there = {MAP: {"metadata": {}}, SERVICE: {"spec": {"clusterIP": "10.96.7.7"}}} | objects
-    return MemoryApi(*((path, document) for path, document in there.items() if document is not None))
+    return MemoryApi(
+        *((path, document) for path, document in there.items() if document is not None)
+    )
 
 
 def data(api):
@@ -24,7 +26,9 @@ def data(api):
 
 
 def keeper(api, clock, url=""):
-    return ConfigMapFiles(api, clock, namespace="countersign", webhook_url=url, folder="/etc/kubernetes/countersign")
+    return ConfigMapFiles(
+        api, clock, namespace="countersign", webhook_url=url, folder="/etc/kubernetes/countersign"
+    )
 
 
 @pytest.fixture

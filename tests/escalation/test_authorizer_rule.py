@@ -11,7 +11,9 @@ from countersign.escalation.authorizer.rule import Access, Deny, NoOpinion, Opin
 from countersign.escalation.posture.bypasses import Ground
 
 OURS = "countersign"
-KIRO = Agent("system:serviceaccount:agents:kiro", ("kiro",), ("alice",), "system:serviceaccount:agents:kiro")
+KIRO = Agent(
+    "system:serviceaccount:agents:kiro", ("kiro",), ("alice",), "system:serviceaccount:agents:kiro"
+)
 OTHERS = [
     Human("alice@example.com", "alice"),
     Machine("system:serviceaccount:ci:deployer", builtin=False),
@@ -23,15 +25,34 @@ def on(verb, resource, group="", *, sub="", ns="", name=""):
     return Access(verb, group, resource, "v1", sub, ns, name)
 
 
-ADMISSION, CERTIFICATES, RBAC = "admissionregistration.k8s.io", "certificates.k8s.io", "rbac.authorization.k8s.io"
+ADMISSION, CERTIFICATES, RBAC = (
+    "admissionregistration.k8s.io",
+    "certificates.k8s.io",
+    "rbac.authorization.k8s.io",
+)
 DENIED = [
     (Ground.IMPERSONATION, on("impersonate", "users", name="alice")),
     (Ground.IMPERSONATION, on("impersonate", "groups", name="system:masters")),
-    (Ground.IMPERSONATION, on("impersonate", "serviceaccounts", ns="kube-system", name="namespace-controller")),
-    (Ground.IMPERSONATION, on("impersonate", "userextras", "authentication.k8s.io", sub="scopes", name="x")),
-    (Ground.IMPERSONATION, on("impersonate:user-info", "users", "authentication.k8s.io", name="alice")),
-    (Ground.IMPERSONATION, on("impersonate:serviceaccount", "serviceaccounts", "authentication.k8s.io", name="x")),
-    (Ground.IMPERSONATION, on("impersonate:arbitrary-node", "nodes", "authentication.k8s.io", name="x")),
+    (
+        Ground.IMPERSONATION,
+        on("impersonate", "serviceaccounts", ns="kube-system", name="namespace-controller"),
+    ),
+    (
+        Ground.IMPERSONATION,
+        on("impersonate", "userextras", "authentication.k8s.io", sub="scopes", name="x"),
+    ),
+    (
+        Ground.IMPERSONATION,
+        on("impersonate:user-info", "users", "authentication.k8s.io", name="alice"),
+    ),
+    (
+        Ground.IMPERSONATION,
+        on("impersonate:serviceaccount", "serviceaccounts", "authentication.k8s.io", name="x"),
+    ),
+    (
+        Ground.IMPERSONATION,
+        on("impersonate:arbitrary-node", "nodes", "authentication.k8s.io", name="x"),
+    ),
     (Ground.IMPERSONATION, on("impersonate-on:user-info:delete", "namespaces", name="payments")),
     (Ground.IMPERSONATION, on("impersonate-of-tomorrow", "anything", "example.com")),
     *(
@@ -39,24 +60,60 @@ DENIED = [
         for verb in ("create", "update", "patch", "delete", "deletecollection")
     ),
     (Ground.CONFIGURATION, on("create", "mutatingadmissionpolicies", ADMISSION)),
-    (Ground.CONFIGURATION, on("delete", "validatingadmissionpolicybindings", ADMISSION, name="countersign-guards")),
+    (
+        Ground.CONFIGURATION,
+        on("delete", "validatingadmissionpolicybindings", ADMISSION, name="countersign-guards"),
+    ),
     (Ground.CONFIGURATION, on("patch", "mutatingwebhookconfigurations", ADMISSION, name="x")),
-    (Ground.CONFIGURATION, on("update", "validatingadmissionpolicies", ADMISSION, sub="status", name="x")),
+    (
+        Ground.CONFIGURATION,
+        on("update", "validatingadmissionpolicies", ADMISSION, sub="status", name="x"),
+    ),
     (Ground.CONFIGURATION, on("*", "*", ADMISSION)),
     (Ground.CONFIGURATION, on("create", "kindsoftomorrow", ADMISSION)),
-    (Ground.CONFIGURATION, on("update", "apiservices", "apiregistration.k8s.io", name="v1alpha1.kube-countersign.dev")),
+    (
+        Ground.CONFIGURATION,
+        on("update", "apiservices", "apiregistration.k8s.io", name="v1alpha1.kube-countersign.dev"),
+    ),
     (Ground.CONFIGURATION, on("create", "flowschemas", "flowcontrol.apiserver.k8s.io")),
-    (Ground.UNSAFE_DELETE, on("unsafe-delete-ignore-read-errors", "configmaps", ns="payments", name="broken")),
-    (Ground.UNSAFE_DELETE, on("unsafe-delete-ignore-read-errors", "applications", "argoproj.io", ns="argo", name="broken")),
+    (
+        Ground.UNSAFE_DELETE,
+        on("unsafe-delete-ignore-read-errors", "configmaps", ns="payments", name="broken"),
+    ),
+    (
+        Ground.UNSAFE_DELETE,
+        on(
+            "unsafe-delete-ignore-read-errors",
+            "applications",
+            "argoproj.io",
+            ns="argo",
+            name="broken",
+        ),
+    ),
     (Ground.RIGHTS, on("bind", "clusterroles", RBAC, name="cluster-admin")),
     (Ground.RIGHTS, on("escalate", "roles", RBAC, ns="payments", name="x")),
-    (Ground.CERTIFICATES, on("approve", "signers", CERTIFICATES, name="kubernetes.io/kube-apiserver-client")),
-    (Ground.CERTIFICATES, on("sign", "signers", CERTIFICATES, name="kubernetes.io/kube-apiserver-client")),
+    (
+        Ground.CERTIFICATES,
+        on("approve", "signers", CERTIFICATES, name="kubernetes.io/kube-apiserver-client"),
+    ),
+    (
+        Ground.CERTIFICATES,
+        on("sign", "signers", CERTIFICATES, name="kubernetes.io/kube-apiserver-client"),
+    ),
     (Ground.CERTIFICATES, on("attest", "signers", CERTIFICATES, name="example.com/x")),
-    *((Ground.KUBELET, on(verb, "nodes", sub="proxy", name="node-1")) for verb in ("get", "create", "update", "patch", "delete")),
+    *(
+        (Ground.KUBELET, on(verb, "nodes", sub="proxy", name="node-1"))
+        for verb in ("get", "create", "update", "patch", "delete")
+    ),
     (Ground.KUBELET, on("create", "nodes", sub="checkpoint", name="node-1")),
-    (Ground.TOKENS, on("create", "serviceaccounts", sub="token", ns="kube-system", name="namespace-controller")),
-    (Ground.TOKENS, on("create", "serviceaccounts", sub="token", ns=OURS, name="countersign-operator")),
+    (
+        Ground.TOKENS,
+        on("create", "serviceaccounts", sub="token", ns="kube-system", name="namespace-controller"),
+    ),
+    (
+        Ground.TOKENS,
+        on("create", "serviceaccounts", sub="token", ns=OURS, name="countersign-operator"),
+    ),
     (Ground.SECRETS, on("get", "secrets", ns=OURS, name="countersign-webhook-tls")),
     (Ground.SECRETS, on("list", "secrets", ns=OURS)),
     (Ground.SECRETS, on("watch", "secrets", ns=OURS)),
@@ -67,7 +124,10 @@ DENIED = [
     (Ground.SECRETS, on("list", "secrets")),
     (Ground.SECRETS, on("watch", "secrets")),
     # Helm's releases hold the values and the rendered Secrets of every chart.
-    *((Ground.SECRETS, on(verb, "secrets", ns="kube-system", name="sh.helm.release.v1.csi.v3")) for verb in ("get", "update", "delete")),
+    *(
+        (Ground.SECRETS, on(verb, "secrets", ns="kube-system", name="sh.helm.release.v1.csi.v3"))
+        for verb in ("get", "update", "delete")
+    ),
     (Ground.SECRETS, on("get", "secrets", ns=OURS, name="sh.helm.release.v1.countersign.v1")),
     # A forged release: a human's next upgrade would take its values from there.
     (Ground.SECRETS, on("create", "secrets", ns="kube-system")),
@@ -76,7 +136,16 @@ DENIED = [
 ORDINARY = [
     *(
         on(verb, "deployments", "apps", ns="payments", name="web")
-        for verb in ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
+        for verb in (
+            "get",
+            "list",
+            "watch",
+            "create",
+            "update",
+            "patch",
+            "delete",
+            "deletecollection",
+        )
     ),
     on("update", "deployments", "apps", sub="scale", ns="payments", name="web"),
     on("create", "pods", ns="payments"),
@@ -106,10 +175,14 @@ ORDINARY = [
 
 
 def name_of(access):
-    return " ".join(str(getattr(access, part)) for part in access.__slots__ if getattr(access, part))
+    return " ".join(
+        str(getattr(access, part)) for part in access.__slots__ if getattr(access, part)
+    )
 
 
-@pytest.mark.parametrize(("ground", "access"), DENIED, ids=[name_of(access) for _, access in DENIED])
+@pytest.mark.parametrize(
+    ("ground", "access"), DENIED, ids=[name_of(access) for _, access in DENIED]
+)
 def test_an_agent_is_denied(ground, access):
     opinion = authorize(access, KIRO, OURS)
     assert isinstance(opinion, Deny)
@@ -121,7 +194,10 @@ def test_an_agent_is_denied(ground, access):
 
 def test_a_denial_that_depends_on_the_namespace_says_so():
     said = authorize(on("list", "secrets"), KIRO, OURS).sentence
-    assert "may not access Secrets in all namespaces at once or in countersign or in countersign-history or in kube-system." in said
+    assert (
+        "may not access Secrets in all namespaces at once or in countersign or in countersign-history or in kube-system."
+        in said
+    )
 
 
 @pytest.mark.parametrize("access", ORDINARY, ids=name_of)

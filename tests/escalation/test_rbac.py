@@ -33,7 +33,9 @@ ROWS = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("one", "request_", "expected"), [pytest.param(*row[1:], id=row[0]) for row in ROWS])
+@pytest.mark.parametrize(
+    ("one", "request_", "expected"), [pytest.param(*row[1:], id=row[0]) for row in ROWS]
+)
 def test_a_rule(one, request_, expected):
     assert allows(rights(one, to="kiro").grants(("kiro",), ()), request_) is expected
 
@@ -47,34 +49,62 @@ def test_a_role_binding_holds_in_its_namespace_alone():
 
 def test_who_is_bound():
     some = rule("get", "pods")
-    rbac = Rbac({ADMIN: (some,)}, [Binding("", "users", ADMIN, users=("kiro",)), Binding("", "groups", ADMIN, groups=("ai",))])
+    rbac = Rbac(
+        {ADMIN: (some,)},
+        [
+            Binding("", "users", ADMIN, users=("kiro",)),
+            Binding("", "groups", ADMIN, groups=("ai",)),
+        ],
+    )
     assert {grant.binding.name for grant in rbac.grants(("kiro",), ("ai",))} == {"users", "groups"}
     assert {grant.binding.name for grant in rbac.grants(("kiro",), ())} == {"users"}
     assert not rbac.grants(("ai",), ("kiro",)), "a user is no group"
 
 
 def test_a_binding_that_reaches_somebody_twice_counts_once():
-    rbac = Rbac({ADMIN: (rule("get", "pods"),)}, [Binding("", "b", ADMIN, users=("kiro", "lint"), groups=("ai",))])
+    rbac = Rbac(
+        {ADMIN: (rule("get", "pods"),)},
+        [Binding("", "b", ADMIN, users=("kiro", "lint"), groups=("ai",))],
+    )
     assert len(rbac.grants(("kiro", "lint"), ("ai",))) == 1
 
 
 def test_a_role_that_is_not_there_gives_nothing():
-    rbac = Rbac({}, [Binding("", "b", ADMIN, users=("kiro",)), Binding("other", "c", LOCAL, users=("kiro",))])
+    rbac = Rbac(
+        {},
+        [Binding("", "b", ADMIN, users=("kiro",)), Binding("other", "c", LOCAL, users=("kiro",))],
+    )
     assert rbac.grants(("kiro",), ()) == ()
 
 
 def test_a_role_is_its_namespaces():
-    rbac = Rbac({LOCAL: (rule("get", "pods"),)}, [Binding("other", "b", RoleRef("other", "local"), users=("kiro",))])
+    rbac = Rbac(
+        {LOCAL: (rule("get", "pods"),)},
+        [Binding("other", "b", RoleRef("other", "local"), users=("kiro",))],
+    )
     assert rbac.grants(("kiro",), ()) == ()
 
 
 def test_where_a_permission_reaches():
     rbac = Rbac(
-        {ADMIN: (rule("get list", "secrets", names="a"), rule("*", "*", "*")), LOCAL: (rule("get", "secrets"),)},
-        [Binding("shop", "local", LOCAL, users=("kiro",)), Binding("", "all", ADMIN, users=("kiro",))],
+        {
+            ADMIN: (rule("get list", "secrets", names="a"), rule("*", "*", "*")),
+            LOCAL: (rule("get", "secrets"),),
+        },
+        [
+            Binding("shop", "local", LOCAL, users=("kiro",)),
+            Binding("", "all", ADMIN, users=("kiro",)),
+        ],
     )
-    found = {(reach.namespace, reach.names, reach.binding.name) for reach in reaches(rbac.grants(("kiro",), ()), "get", "", "secrets")}
-    assert found == {("shop", frozenset(), "local"), ("", frozenset({"a"}), "all"), ("", frozenset(), "all")}
+    found = {
+        (reach.namespace, reach.names, reach.binding.name)
+        for reach in reaches(rbac.grants(("kiro",), ()), "get", "", "secrets")
+    }
+    assert found == {
+        ("shop", frozenset(), "local"),
+        ("", frozenset({"a"}), "all"),
+        ("", frozenset(), "all"),
+    }
 
 
 def test_how_a_binding_is_shown():

@@ -38,7 +38,10 @@ class Cluster:
         self.asked = []
         self.may()
         role = {"kind": "ClusterRole", "name": "r"}
-        self.world.put(rbac_path("clusterrolebindings") + "/b", {"roleRef": role, "subjects": [{"kind": "User", "name": KIRO}]})
+        self.world.put(
+            rbac_path("clusterrolebindings") + "/b",
+            {"roleRef": role, "subjects": [{"kind": "User", "name": KIRO}]},
+        )
 
     def may(self, *rules):
         self.world.put(rbac_path("clusterroles") + "/r", {"rules": [*rules]})
@@ -47,12 +50,25 @@ class Cluster:
         spec = review["spec"]
         asked = spec["resourceAttributes"]
         resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
-        request = RbacRequest(asked["verb"], asked.get("group", ""), resource, asked.get("namespace", ""), asked.get("name", ""))
+        request = RbacRequest(
+            asked["verb"],
+            asked.get("group", ""),
+            resource,
+            asked.get("namespace", ""),
+            asked.get("name", ""),
+        )
         self.asked.append((spec["user"], request))
         if self.broken:
             raise ApiError(403, "not yours to ask")
-        by_rbac = allows(Rbac(*self.operator.rights.known()).grants((spec["user"],), frozenset(spec["groups"])), request)
-        return {"status": {"allowed": (by_rbac or resource in self.granted) and resource not in self.refused}}
+        by_rbac = allows(
+            Rbac(*self.operator.rights.known()).grants((spec["user"],), frozenset(spec["groups"])),
+            request,
+        )
+        return {
+            "status": {
+                "allowed": (by_rbac or resource in self.granted) and resource not in self.refused
+            }
+        }
 
     def assess(self, *, after=0.0):
         self.operator.clock.forward(timedelta(seconds=after))
@@ -81,7 +97,11 @@ def test_an_agent_without_a_bypass_is_held(cluster):
 
 
 def test_one_that_can_mint_tokens_is_not_and_everybody_hears_of_it_each_time(cluster):
-    for rule, expected in ((MINT, ("False", "CanMintTokens")), (READ, ("True", "OnlyIndirect")), (MINT, ("False", "CanMintTokens"))):
+    for rule, expected in (
+        (MINT, ("False", "CanMintTokens")),
+        (READ, ("True", "OnlyIndirect")),
+        (MINT, ("False", "CanMintTokens")),
+    ):
         cluster.may(rule)
         for _ in range(2):
             cluster.assess()
@@ -89,7 +109,10 @@ def test_one_that_can_mint_tokens_is_not_and_everybody_hears_of_it_each_time(clu
         assert len(cluster.status()["bypasses"]) == 1
     assert "Remedy" in cluster.status()["bypasses"][0]
     assert shown(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 0
-    told = [(event["reason"], event["involvedObject"]["name"], event["type"]) for event in cluster.operator.told()]
+    told = [
+        (event["reason"], event["involvedObject"]["name"], event["type"])
+        for event in cluster.operator.told()
+    ]
     assert told == [("NotHeld", "kiro", "Warning")] * 2
 
 
@@ -146,7 +169,11 @@ def test_of_many_agents_some_are_asked_about_again_in_each_round(cluster, monkey
 
 
 def test_what_agents_share_is_asked_once(cluster):
-    cluster.world.create("agentidentities", "another", spec={"sponsors": ["alice"], "subjects": [{"kind": "User", "name": "another"}]})
+    cluster.world.create(
+        "agentidentities",
+        "another",
+        spec={"sponsors": ["alice"], "subjects": [{"kind": "User", "name": "another"}]},
+    )
     cluster.assess()
     assert {user for user, _ in cluster.asked} == {KIRO, "another", "system:anonymous"}
     assert len(set(cluster.asked)) == len(cluster.asked)
@@ -166,11 +193,18 @@ def test_rights_that_cannot_be_read_are_unknown_but_not_while_they_are_only_bein
 
 def test_who_is_gone_is_gone_from_the_metrics(cluster):
     def agents():
-        return {name for name in shown(cluster.operator.metrics) if name.startswith("countersign_agent_held")}
+        return {
+            name
+            for name in shown(cluster.operator.metrics)
+            if name.startswith("countersign_agent_held")
+        }
 
     cluster.story.agent("lint")
     cluster.assess()
-    assert agents() == {'countersign_agent_held{agent="kiro"}', 'countersign_agent_held{agent="lint"}'}
+    assert agents() == {
+        'countersign_agent_held{agent="kiro"}',
+        'countersign_agent_held{agent="lint"}',
+    }
     cluster.world.delete("agentidentities", "kiro")
     cluster.assess()
     assert agents() == {'countersign_agent_held{agent="lint"}'}
@@ -184,7 +218,9 @@ def test_a_view_that_cannot_be_trusted_raises(cluster):
 
 def test_one_that_cannot_be_written_does_not_keep_the_others_back(cluster):
     cluster.story.agent("lint")
-    cluster.operator.api.failing["PATCH", path_of("agentidentities", "kiro/status")] = ApiError(500, "no")
+    cluster.operator.api.failing["PATCH", path_of("agentidentities", "kiro/status")] = ApiError(
+        500, "no"
+    )
     cluster.assess()
     assert cluster.held("lint")[0] == "True"
 
@@ -203,7 +239,11 @@ def test_an_agent_that_is_registered_during_a_round_does_not_disturb_it(cluster,
     """The operator's snapshot shows the cluster as it goes on; a World's does not."""
     snapshot = cluster.world.snapshot()
     live = dict(snapshot.identities)
-    monkeypatch.setattr(cluster.operator.postures, "_state", SimpleNamespace(snapshot=lambda: replace(snapshot, identities=live)))
+    monkeypatch.setattr(
+        cluster.operator.postures,
+        "_state",
+        SimpleNamespace(snapshot=lambda: replace(snapshot, identities=live)),
+    )
 
     def authorize(review):
         live["late"] = live["kiro"]
@@ -241,7 +281,10 @@ async def test_a_new_agent_is_assessed_together_with_its_rights(cluster, monkeyp
     [
         ({"kind": "Group", "name": "via-agent"}, ("Unknown", "RightsOfPeople")),
         ({"kind": "User", "name": "*", "groups": ["via-agent"]}, ("Unknown", "RightsOfPeople")),
-        ({"kind": "User", "name": "erin", "extra": {"example.com/client": ["agent"]}}, ("Unknown", "RightsOfPeople")),
+        (
+            {"kind": "User", "name": "erin", "extra": {"example.com/client": ["agent"]}},
+            ("Unknown", "RightsOfPeople"),
+        ),
         ({"kind": "Group", "name": "system:serviceaccounts:agents"}, ("True", "NoBypass")),
     ],
 )

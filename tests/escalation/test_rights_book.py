@@ -8,12 +8,19 @@ from countersign.escalation.posture.rights_book import RightsBook
 from tests.support.operator import HandWatches
 from tests.support.rights import allows
 
-ROLE = {"metadata": {"name": "r"}, "rules": [{"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}]}
+ROLE = {
+    "metadata": {"name": "r"},
+    "rules": [{"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}],
+}
 
 
 def binding(name, *subjects, namespace="", role="r", kind="ClusterRole"):
     metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
-    return {"metadata": metadata, "roleRef": {"kind": kind, "name": role}, "subjects": list(subjects)}
+    return {
+        "metadata": metadata,
+        "roleRef": {"kind": kind, "name": role},
+        "subjects": list(subjects),
+    }
 
 
 def user(name):
@@ -42,7 +49,10 @@ def test_events_change_what_is_known():
 def test_a_role_that_changes_and_goes():
     watches = HandWatches()
     rights = RightsBook(watches)
-    for event, rules, expected in (("ADDED", ROLE["rules"], "get"), ("MODIFIED", [{"verbs": ["*"], "resources": ["*"]}], "*")):
+    for event, rules, expected in (
+        ("ADDED", ROLE["rules"], "get"),
+        ("MODIFIED", [{"verbs": ["*"], "resources": ["*"]}], "*"),
+    ):
         watches.tell(path_of("clusterroles"), event, {**ROLE, "rules": rules})
         roles, _ = rights.known()
         assert [rule.verbs for rule in roles[RoleRef("", "r")]] == [{expected}]
@@ -73,7 +83,11 @@ def test_subjects():
             namespace="web",
         )
     )
-    assert found.users == ("alice", "system:serviceaccount:shop:ci", "system:serviceaccount:web:here")
+    assert found.users == (
+        "alice",
+        "system:serviceaccount:shop:ci",
+        "system:serviceaccount:web:here",
+    )
     assert found.groups == ("dev",)
 
 
@@ -83,16 +97,28 @@ def test_an_account_without_a_namespace_is_nobody_to_a_cluster_role_binding():
 
 def test_a_role_in_a_cluster_role_binding_is_nobodys():
     ref, rules = parse_role(ROLE)
-    rbac = Rbac({ref: rules, RoleRef("shop", "r"): rules}, [parse_binding(binding("b", user("alice"), kind="Role"))])
+    rbac = Rbac(
+        {ref: rules, RoleRef("shop", "r"): rules},
+        [parse_binding(binding("b", user("alice"), kind="Role"))],
+    )
     assert not allows(rbac.grants(("alice",), ()), RbacRequest("get", "", "pods"))
 
 
 def test_rules_about_urls_are_left_aside():
-    assert parse_role({"metadata": {"name": "r"}, "rules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}]})[1] == ()
+    assert (
+        parse_role(
+            {"metadata": {"name": "r"}, "rules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}]}
+        )[1]
+        == ()
+    )
 
 
 def test_absurd_objects_give_nothing():
-    for absurd in ({}, {"metadata": None, "rules": None}, {"metadata": {"name": 3}, "rules": [None, 3, {"resources": "pods"}]}):
+    for absurd in (
+        {},
+        {"metadata": None, "rules": None},
+        {"metadata": {"name": 3}, "rules": [None, 3, {"resources": "pods"}]},
+    ):
         assert parse_role(absurd)[1] == ()
         assert parse_binding({**absurd, "subjects": [None, {"kind": 3}], "roleRef": 3}).users == ()
 
@@ -101,7 +127,11 @@ NAMES = [f"name-{number}" for number in range(20_000)]
 RULE = {"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}
 
 
-@pytest.mark.parametrize("rules", [[{**RULE, "resourceNames": NAMES}], [{key: [""] for key in RULE}] * 100_000], ids=["names", "empty"])
+@pytest.mark.parametrize(
+    "rules",
+    [[{**RULE, "resourceNames": NAMES}], [{key: [""] for key in RULE}] * 100_000],
+    ids=["names", "empty"],
+)
 def test_what_is_too_large_to_be_kept_counts_as_everything(rules):
     ref, kept = parse_role({**ROLE, "rules": rules})
     grants = Rbac({ref: kept}, [parse_binding(binding("b", user("alice")))]).grants(("alice",), ())
@@ -109,7 +139,9 @@ def test_what_is_too_large_to_be_kept_counts_as_everything(rules):
 
 
 @pytest.mark.parametrize(
-    "subjects", [[*map(user, NAMES)], [{"kind": "ServiceAccount", "name": "a", "namespace": "x" * 1_000_000}]], ids=["names", "namespace"]
+    "subjects",
+    [[*map(user, NAMES)], [{"kind": "ServiceAccount", "name": "a", "namespace": "x" * 1_000_000}]],
+    ids=["names", "namespace"],
 )
 def test_a_binding_that_is_too_large_to_be_kept_is_for_everybody(subjects):
     assert parse_binding(binding("large", *subjects)).groups == ("system:authenticated",)

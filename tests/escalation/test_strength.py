@@ -22,8 +22,16 @@ def bound(name, to="shop:app", within="", group=""):
 
 def of(roles, *bindings, listed=()):
     """Roles by name, or by NAMESPACE/NAME."""
-    refs = {RoleRef(*(name.split("/") if "/" in name else ("", name))): tuple(rules) for name, rules in roles.items()}
-    return strength(refs, bindings, Directory([identity("kiro"), identity("robots", account("robots", "*"))], ()), listed)
+    refs = {
+        RoleRef(*(name.split("/") if "/" in name else ("", name))): tuple(rules)
+        for name, rules in roles.items()
+    }
+    return strength(
+        refs,
+        bindings,
+        Directory([identity("kiro"), identity("robots", account("robots", "*"))], ()),
+        listed,
+    )
 
 
 def accounts(found):
@@ -54,7 +62,9 @@ ROWS = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("right", "within", "is_stronger"), [pytest.param(*row[1:], id=row[0]) for row in ROWS])
+@pytest.mark.parametrize(
+    ("right", "within", "is_stronger"), [pytest.param(*row[1:], id=row[0]) for row in ROWS]
+)
 def test_which_right_makes_an_account_stronger(right, within, is_stronger):
     found = of({"r": [right]}, bound("r", within=within))
     assert accounts(found) == ({"shop:app"} if is_stronger else set())
@@ -71,7 +81,12 @@ def test_whoever_can_become_a_stronger_account_is_one():
 
 
 def test_agents_are_held_back_themselves():
-    found = of({"r": [ALL]}, bound("r", "agents:kiro"), bound("r", "robots:any"), bound("r", group="system:serviceaccounts:robots"))
+    found = of(
+        {"r": [ALL]},
+        bound("r", "agents:kiro"),
+        bound("r", "robots:any"),
+        bound("r", group="system:serviceaccounts:robots"),
+    )
     assert accounts(found) == set()
     assert found.namespaces == {KUBE_SYSTEM}
 
@@ -84,7 +99,11 @@ def test_the_clusters_own_controllers_are_stronger_but_nobody_is_told_of_them():
 
 @pytest.mark.parametrize(
     ("group", "expected"),
-    [("system:serviceaccounts:shop", ("shop", "*")), ("system:serviceaccounts", EVERY), ("system:authenticated", EVERY)],
+    [
+        ("system:serviceaccounts:shop", ("shop", "*")),
+        ("system:serviceaccounts", EVERY),
+        ("system:authenticated", EVERY),
+    ],
 )
 def test_a_group_of_accounts(group, expected):
     found = of({"r": [ALL]}, bound("r", group=group))
@@ -102,12 +121,19 @@ def test_in_whose_namespaces_nobody_enters_pods():
 
 
 def test_which_roles_may_not_be_bound():
-    roles = {"deletes": [CLAIMS], "volumes": [rule("delete", "persistentvolumes")], "runs": [PODS], "reads": [rule("get", "pods")]}
+    roles = {
+        "deletes": [CLAIMS],
+        "volumes": [rule("delete", "persistentvolumes")],
+        "runs": [PODS],
+        "reads": [rule("get", "pods")],
+    }
     inner = {f"{home}/{name}": rules for home in ("ci", "shop") for name, rules in roles.items()}
     found = of({**roles, **inner}, bound("deletes", within="shop"))
     assert found.everywhere == {"deletes", "volumes", "runs"}
     assert found.inside == {"deletes"}
-    assert found.roles == {("ci", "deletes"), ("shop", "deletes"), ("shop", "runs")}, "in shop a stronger account lives"
+    assert found.roles == {("ci", "deletes"), ("shop", "deletes"), ("shop", "runs")}, (
+        "in shop a stronger account lives"
+    )
 
 
 def test_a_kind_that_environments_list():

@@ -71,5 +71,7 @@ def test_people_are_told_of_the_first_ones_and_not_of_ours(cluster):
         cluster.bind(f"deputy-{number:02}")
     cluster.now()
     told = cluster.strengths.sentences()
-    assert told[0].startswith("shop/deputy-00 may delete namespaces everywhere: ClusterRoleBinding/shop-deputy-00")
+    assert told[0].startswith(
+        "shop/deputy-00 may delete namespaces everywhere: ClusterRoleBinding/shop-deputy-00"
+    )
     assert told[SHOWN:] == ["and 3 more"]

@@ -50,9 +50,14 @@ def reader(target: str, seconds: float) -> str:
     command = [sys.executable, "-m", "tests.fuzz.readers", target, *options, found, first]
     log = WORK / f"{target}.log"
     with log.open("w") as output:
-        status = subprocess.run(command, cwd=ROOT, stdout=output, stderr=subprocess.STDOUT, check=False).returncode
+        status = subprocess.run(
+            command, cwd=ROOT, stdout=output, stderr=subprocess.STDOUT, check=False
+        ).returncode
     text = log.read_text(errors="replace")
-    tried, covered = (re.findall(pattern, text) or ["0"] for pattern in (r"stat::number_of_executed_units: (\d+)", r"cov: (\d+)"))
+    tried, covered = (
+        re.findall(pattern, text) or ["0"]
+        for pattern in (r"stat::number_of_executed_units: (\d+)", r"cov: (\d+)")
+    )
     print(f"  {tried[-1]} inputs tried, {covered[-1]} edges covered", flush=True)
     return "" if status == 0 else _finding(text, log)
 
@@ -76,7 +81,10 @@ def run(targets: Sequence[str], seconds: float) -> int:
     findings: dict[str, str] = {}
     share = seconds * (LIVES_SHARE if readers else 1) if DECISION in targets else 0.0
     if DECISION in targets:
-        print(f"== {DECISION}: random lives of a cluster, each decision held against an oracle ({share:.0f} s)", flush=True)
+        print(
+            f"== {DECISION}: random lives of a cluster, each decision held against an oracle ({share:.0f} s)",
+            flush=True,
+        )
         findings[DECISION] = lives(share)
     for target in readers:
         each = (seconds - share) / len(readers)
@@ -95,7 +103,9 @@ def run(targets: Sequence[str], seconds: float) -> int:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description=__doc__)
-    parser.add_argument("targets", nargs="*", help=f"some of {DECISION}, {', '.join(TARGETS)}; left out: all")
+    parser.add_argument(
+        "targets", nargs="*", help=f"some of {DECISION}, {', '.join(TARGETS)}; left out: all"
+    )
     parser.add_argument("--seconds", type=float, default=60.0, help="for all of them together (60)")
     arguments = parser.parse_args()
     unknown = [target for target in arguments.targets if target not in (DECISION, *TARGETS)]

@@ -74,7 +74,9 @@ class Asking(RuleBasedStateMachine):
 
     # ── asking ──
 
-    def ask(self, request: Request, replica: Replica, *, meanwhile: Callable[[], None] | None = None) -> Answer:
+    def ask(
+        self, request: Request, replica: Replica, *, meanwhile: Callable[[], None] | None = None
+    ) -> Answer:
         now = replica.clock.now()
         grounds = self.oracle.grounds(request, now)
         views = self.views(replica)
@@ -84,7 +86,9 @@ class Asking(RuleBasedStateMachine):
         before = len(self.world.listed("changerequests"))
         answer = replica.ask(request)
         written = len(self.world.listed("changerequests")) - before
-        assert written <= (0 if request.dry_run or answer.allowed else 1), "it writes more than it needs"
+        assert written <= (0 if request.dry_run or answer.allowed else 1), (
+            "it writes more than it needs"
+        )
         replica.live.meanwhile = lambda _: None
         views += self.views(replica)
         self.oracle.note_requests(request, views)
@@ -95,30 +99,59 @@ class Asking(RuleBasedStateMachine):
         self.judge(request, answer, grounds, replica, disturbed=meanwhile is not None)
         return answer
 
-    def judge(self, request: Request, answer: Answer, grounds: set[str], replica: Replica, *, disturbed: bool) -> None:
+    def judge(
+        self,
+        request: Request,
+        answer: Answer,
+        grounds: set[str],
+        replica: Replica,
+        *,
+        disturbed: bool,
+    ) -> None:
         seen[answer.reason.value] += 1
-        assert not self.alarm.heard, self.alarm.heard[0].getMessage() + str(self.alarm.heard[0].exc_info)
+        assert not self.alarm.heard, self.alarm.heard[0].getMessage() + str(
+            self.alarm.heard[0].exc_info
+        )
         told = f"{request.operation} {request.resource} {request.namespace}/{request.name} by {request.user.username}: {answer.message or answer.chain}"
         if answer.allowed:
             needed = {GROUND.get(answer.reason)}
             # Held though it need not be, as below, and let through by signatures or an exception.
             if request.group == GROUP:
                 needed.add(GROUND[Reason.NOT_HELD])
-            assert needed & grounds or answer.reason is Reason.NOT_GUARDED, f"{answer.reason} without a ground ({grounds}): {told}"
+            assert needed & grounds or answer.reason is Reason.NOT_GUARDED, (
+                f"{answer.reason} without a ground ({grounds}): {told}"
+            )
             if answer.reason is Reason.NOT_GUARDED:
                 assert request.operation is Operation.UPDATE, told
                 assert request.resource == "namespaces", told
             return
         if answer.reason is Reason.UNABLE:
-            told_to = replica.state.unable or replica.live.broken or replica.requests.broken or replica.requests.lost
-            assert told_to or any(excuse in answer.message for excuse in EXCUSES), f"unable for no reason: {told}"
-        elif replica is self.healthy and not disturbed and request.group != GROUP and answer.reason is not Reason.UNKNOWN:
+            told_to = (
+                replica.state.unable
+                or replica.live.broken
+                or replica.requests.broken
+                or replica.requests.lost
+            )
+            assert told_to or any(excuse in answer.message for excuse in EXCUSES), (
+                f"unable for no reason: {told}"
+            )
+        elif (
+            replica is self.healthy
+            and not disturbed
+            and request.group != GROUP
+            and answer.reason is not Reason.UNKNOWN
+        ):
             # Of changes to settings more is held than need be: what is not plainly harmless counts
             # as taken away (docs/rules.md).
-            assert not grounds, f"refused ({answer.reason}) though there is a ground ({grounds}): {told}"
+            assert not grounds, (
+                f"refused ({answer.reason}) though there is a ground ({grounds}): {told}"
+            )
 
     def views(self, replica: Replica) -> list[list[Json]]:
-        return [[*replica.state.documents["agentidentities"].values()], self.world.listed("agentidentities")]
+        return [
+            [*replica.state.documents["agentidentities"].values()],
+            self.world.listed("agentidentities"),
+        ]
 
     def replica(self, late: bool) -> Replica:
         return self.late if late else self.healthy

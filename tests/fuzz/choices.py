@@ -17,9 +17,25 @@ from tests.support.world import Json
 
 PEOPLE: Final = ("alice", "bob", "carol", "dave")
 SPACES: Final = ("payments", "orders")
-TARGETS: Final = ("namespace", "namespace", "namespace", "claim", "volume", "definition", "thing", "app")
+TARGETS: Final = (
+    "namespace",
+    "namespace",
+    "namespace",
+    "claim",
+    "volume",
+    "definition",
+    "thing",
+    "app",
+)
 KEYS: Final = ("own", "spare", "hard")
-FLAWS: Final = ("rejection as approval", "other purpose", "other text", "replayed", "in a list", "beside a list")
+FLAWS: Final = (
+    "rejection as approval",
+    "other purpose",
+    "other text",
+    "replayed",
+    "in a list",
+    "beside a list",
+)
 AGENTS: Final = ("kiro", "rogue", "bot-1", "bot-2")
 HUMANS: Final = ("carol", "eve")
 _EVERYBODY: Final = "system:authenticated"
@@ -34,7 +50,11 @@ USERS: Final = {
     "carol in capitals": user("Carol@Example.com", _EVERYBODY),
     "eve": user("eve@example.com", _EVERYBODY),
     "deployer": user("system:serviceaccount:ci:deployer", "system:serviceaccounts", _EVERYBODY),
-    "controller": user("system:serviceaccount:kube-system:namespace-controller", "system:serviceaccounts", _EVERYBODY),
+    "controller": user(
+        "system:serviceaccount:kube-system:namespace-controller",
+        "system:serviceaccounts",
+        _EVERYBODY,
+    ),
 }
 IDENTITIES: Final[dict[str, Json]] = {
     "kiro": {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"},
@@ -78,15 +98,31 @@ def furnish(story: Story) -> None:
     story.change("protectedenvironments", "default", approvals={"useWithin": "30m"}, ownWork="1h")
     # From people as well, so that their acts, too, are judged from the first step on.
     orders = {"selector": {"matchLabels": {"team": "orders"}}}
-    story.environment("orders", protectFrom="People", namespaces=orders, resources=[{"group": "example.com", "resource": "things"}])
+    story.environment(
+        "orders",
+        protectFrom="People",
+        namespaces=orders,
+        resources=[{"group": "example.com", "resource": "things"}],
+    )
     story.reviewer("dave")
     for person in PEOPLE:
-        keys = [{"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()} for name in ("own", "hard")]
-        story.change("reviewers", person, keys=keys, teams=["sre"] if person in ("bob", "carol") else [])
+        keys = [
+            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()}
+            for name in ("own", "hard")
+        ]
+        story.change(
+            "reviewers", person, keys=keys, teams=["sre"] if person in ("bob", "carol") else []
+        )
     story.agent("rogue", sponsors=("alice", "bob"))
-    story.world.create("agentidentities", "bots", spec={"sponsors": ["alice@example.com"], "subjects": [IDENTITIES["bots"]]})
+    story.world.create(
+        "agentidentities",
+        "bots",
+        spec={"sponsors": ["alice@example.com"], "subjects": [IDENTITIES["bots"]]},
+    )
     story.namespace("orders", labels={"team": "orders"})
-    story.world.create("customresourcedefinitions", "things.example.com", spec={"group": "example.com"})
+    story.world.create(
+        "customresourcedefinitions", "things.example.com", spec={"group": "example.com"}
+    )
     for space in SPACES:
         furnish_space(story, space)
 
@@ -94,13 +130,22 @@ def furnish(story: Story) -> None:
 def furnish_space(story: Story, space: str, creator: str = "") -> None:
     """`creator`: the username that the API server notes on what it has made."""
     notes: Json = (
-        {"annotations": {"kube-countersign.dev/created-by": creator}, "labels": {"kube-countersign.dev/agent": "x"}} if creator else {}
+        {
+            "annotations": {"kube-countersign.dev/created-by": creator},
+            "labels": {"kube-countersign.dev/agent": "x"},
+        }
+        if creator
+        else {}
     )
     story.world.create("persistentvolumeclaims", "data", namespace=space, spec={}, **notes)
     story.world.create("deployments", "web", namespace=space, spec={"replicas": 2}, **notes)
     story.world.create("things", "thing", namespace=space, spec={"size": 1.50})
     if story.world.get("persistentvolumes", f"volume-of-{space}") is None:
-        story.world.create("persistentvolumes", f"volume-of-{space}", spec={"claimRef": {"namespace": space, "name": "data"}})
+        story.world.create(
+            "persistentvolumes",
+            f"volume-of-{space}",
+            spec={"claimRef": {"namespace": space, "name": "data"}},
+        )
 
 
 # ── settings, at random ──
@@ -123,7 +168,11 @@ class Turn:
 
 
 LABELS: Final = st.fixed_dictionaries(
-    {}, optional={"team": st.sampled_from(["orders", "payments", "other"]), "tier": st.sampled_from(["prod", "test"])}
+    {},
+    optional={
+        "team": st.sampled_from(["orders", "payments", "other"]),
+        "tier": st.sampled_from(["prod", "test"]),
+    },
 )
 _TERMS = st.lists(
     st.one_of(
@@ -131,10 +180,20 @@ _TERMS = st.lists(
             {
                 "key": st.sampled_from(["team", "tier"]),
                 "operator": st.sampled_from(["In", "NotIn"]),
-                "values": st.lists(st.sampled_from(["orders", "payments", "prod"]), min_size=1, max_size=2, unique=True),
+                "values": st.lists(
+                    st.sampled_from(["orders", "payments", "prod"]),
+                    min_size=1,
+                    max_size=2,
+                    unique=True,
+                ),
             }
         ),
-        st.fixed_dictionaries({"key": st.sampled_from(["team", "tier"]), "operator": st.sampled_from(["Exists", "DoesNotExist"])}),
+        st.fixed_dictionaries(
+            {
+                "key": st.sampled_from(["team", "tier"]),
+                "operator": st.sampled_from(["Exists", "DoesNotExist"]),
+            }
+        ),
     ),
     max_size=2,
 )
@@ -178,7 +237,11 @@ _ENVIRONMENT = st.fixed_dictionaries(
     {"protectFrom": st.sampled_from(["Agents", "Agents", "People", "Everyone"])},
     optional={
         "namespaces": st.fixed_dictionaries(
-            {}, optional={"selector": _SELECTORS, "exclude": st.lists(st.sampled_from(SPACES), max_size=1)}
+            {},
+            optional={
+                "selector": _SELECTORS,
+                "exclude": st.lists(st.sampled_from(SPACES), max_size=1),
+            },
         ),
         "resources": st.just([{"group": "example.com", "resource": "things"}]),
         **_SETTINGS,
@@ -198,8 +261,12 @@ def _environments(draw: st.DrawFn) -> SettingChange:
     name = draw(st.sampled_from(NAMES))
     spec = draw(st.one_of(_ENVIRONMENT, _ENVIRONMENT, _ENVIRONMENT, st.none()))
     if spec is not None and name == "default":
-        spec = spec | draw(st.sampled_from([{}, {}, {"registration": "Open"}, {"registration": "Closed"}]))
-        spec = spec | draw(st.sampled_from([{}, {}, {"lockdownLifted": "one"}, {"lockdownLifted": "two"}]))
+        spec = spec | draw(
+            st.sampled_from([{}, {}, {"registration": "Open"}, {"registration": "Closed"}])
+        )
+        spec = spec | draw(
+            st.sampled_from([{}, {}, {"lockdownLifted": "one"}, {"lockdownLifted": "two"}])
+        )
         spec = spec | draw(st.sampled_from([{}, {}, *({"glass": each} for each in _GLASS)]))
     return SettingChange("protectedenvironments", name, spec)
 
@@ -207,9 +274,16 @@ def _environments(draw: st.DrawFn) -> SettingChange:
 @st.composite
 def _identities(draw: st.DrawFn) -> SettingChange:
     name = draw(st.sampled_from(["kiro", "rogue", "bots"]))
-    subjects = draw(st.lists(st.sampled_from(sorted(IDENTITIES)), min_size=1, max_size=2, unique=True))
+    subjects = draw(
+        st.lists(st.sampled_from(sorted(IDENTITIES)), min_size=1, max_size=2, unique=True)
+    )
     sponsors = draw(
-        st.lists(st.sampled_from(["alice", "bob", "Bob@example.com", "carol@example.com", "nobody"]), min_size=1, max_size=2, unique=True)
+        st.lists(
+            st.sampled_from(["alice", "bob", "Bob@example.com", "carol@example.com", "nobody"]),
+            min_size=1,
+            max_size=2,
+            unique=True,
+        )
     )
     spec = {"sponsors": sponsors, "subjects": [IDENTITIES[each] for each in subjects]}
     if draw(st.sampled_from([0, 0, 0, 1])):
@@ -221,17 +295,28 @@ def _identities(draw: st.DrawFn) -> SettingChange:
 def _reviewers(draw: st.DrawFn) -> SettingChange:
     person = draw(st.sampled_from([*PEOPLE, "mallory"]))
     keys = draw(st.lists(st.sampled_from(KEYS), max_size=2, unique=True))
-    username = draw(st.sampled_from([f"{person}@example.com"] * 3 + ["bot-1", "eve@example.com", "Eve@Example.com"]))
+    username = draw(
+        st.sampled_from(
+            [f"{person}@example.com"] * 3 + ["bot-1", "eve@example.com", "Eve@Example.com"]
+        )
+    )
     spec: Json = {
         "usernames": [username, *draw(st.sampled_from([[], [], [f"{person}@old.example.com"]]))],
-        "keys": [{"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()} for name in keys],
+        "keys": [
+            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()}
+            for name in keys
+        ],
         "teams": draw(st.lists(st.sampled_from(["sre", "data"]), max_size=2, unique=True)),
     }
     if draw(st.booleans()):
-        spec["confirmingKeys"] = [{"name": "touched", "publicKey": key_for(f"{person}-hard").public_key.strip()}]
+        spec["confirmingKeys"] = [
+            {"name": "touched", "publicKey": key_for(f"{person}-hard").public_key.strip()}
+        ]
     for key in (*spec["keys"], *spec.get("confirmingKeys", [])):
         if draw(st.sampled_from([0, 0, 1])):
-            key["notAfter"] = draw(st.sampled_from(["2026-11-22T12:30:00Z", "2026-11-22T14:00:00Z"]))
+            key["notAfter"] = draw(
+                st.sampled_from(["2026-11-22T12:30:00Z", "2026-11-22T14:00:00Z"])
+            )
     return SettingChange("reviewers", person, draw(st.sampled_from([spec, spec, spec, None])))
 
 
@@ -248,7 +333,10 @@ away at once.
 
 def with_one_thing_else(spec: Json, thing: Json) -> Json:
     inside = {key: value for key, value in thing.items() if key in ("exclude", "selector")}
-    return {**spec, **({"namespaces": {**spec.get("namespaces", {}), **inside}} if inside else thing)}
+    return {
+        **spec,
+        **({"namespaces": {**spec.get("namespaces", {}), **inside}} if inside else thing),
+    }
 
 
 SETTING_CHANGES: Final = st.one_of(_environments(), _identities(), _reviewers())

@@ -19,7 +19,15 @@ TELL_EVERY = 15.0
 FOUND: Final = 3
 """The exit code: Python's own is 1 where a run itself fails."""
 
-MUST_BE_SEEN: Final = ("Approved", "CoveredByNamespace", "Excepted", "NotHeld", "Pending", "Rejected", "WouldRefuse")
+MUST_BE_SEEN: Final = (
+    "Approved",
+    "CoveredByNamespace",
+    "Excepted",
+    "NotHeld",
+    "Pending",
+    "Rejected",
+    "WouldRefuse",
+)
 """In a run of any length. A fuzzer that is never let through has shown nothing."""
 
 ANY_LENGTH: Final = 20_000
@@ -46,9 +54,22 @@ def run(seconds: float, most: float = float("inf"), *, shrink: bool = True) -> t
         lives += LIVES
         if time.monotonic() > told + TELL_EVERY:
             told = time.monotonic()
-            print(f"  {told - begun:.0f} s: {lives} lives, {asking.seen.total()} decisions", file=sys.stderr, flush=True)
-    missing = [reason for reason in MUST_BE_SEEN if asking.seen.total() > ANY_LENGTH and not asking.seen[reason]]
-    return lives, f"the lives never came to {', '.join(missing)}: they show less than they should" if missing else ""
+            print(
+                f"  {told - begun:.0f} s: {lives} lives, {asking.seen.total()} decisions",
+                file=sys.stderr,
+                flush=True,
+            )
+    missing = [
+        reason
+        for reason in MUST_BE_SEEN
+        if asking.seen.total() > ANY_LENGTH and not asking.seen[reason]
+    ]
+    return (
+        lives,
+        f"the lives never came to {', '.join(missing)}: they show less than they should"
+        if missing
+        else "",
+    )
 
 
 if __name__ == "__main__":

@@ -13,7 +13,9 @@ from countersign.decision.request import Operation, Request, UserInfo
 from tests.fuzz.choices import USERS, moment
 from tests.support.kinds import GROUP, Json
 
-BUILTIN = frozenset({"system:serviceaccount:kube-system:namespace-controller", "system:kube-controller-manager"})
+BUILTIN = frozenset(
+    {"system:serviceaccount:kube-system:namespace-controller", "system:kube-controller-manager"}
+)
 _SERVER_SET = (
     "uid resourceVersion generation creationTimestamp managedFields selfLink deletionTimestamp deletionGracePeriodSeconds".split()  # noqa: SIM905  # as rules.md lists them
 )
@@ -58,17 +60,35 @@ class Who:
 
 
 def identify(user: UserInfo, identities: Iterable[Json]) -> Who:
-    found = [(identity, subject) for identity in identities for subject in identity["spec"]["subjects"] if is_subject(subject, user)]
-    sponsors = {sponsor for identity, _ in found for sponsor in identity["spec"].get("sponsors", [])}
+    found = [
+        (identity, subject)
+        for identity in identities
+        for subject in identity["spec"]["subjects"]
+        if is_subject(subject, user)
+    ]
+    sponsors = {
+        sponsor for identity, _ in found for sponsor in identity["spec"].get("sponsors", [])
+    }
     if any(identity["spec"].get("sponsorFrom") == "Username" for identity, _ in found):
         sponsors.add(user.username)
     exact = not found or any(
-        subject["kind"] == "ServiceAccount" or (subject["kind"] == "User" and not re.search(r"[*?]", subject["name"]))
+        subject["kind"] == "ServiceAccount"
+        or (subject["kind"] == "User" and not re.search(r"[*?]", subject["name"]))
         for _, subject in found
     )
-    matched = sorted({f"{identity['metadata']['name']}/{subject['kind']}:{subject['name']}" for identity, subject in found})
+    matched = sorted(
+        {
+            f"{identity['metadata']['name']}/{subject['kind']}:{subject['name']}"
+            for identity, subject in found
+        }
+    )
     key = user.username if exact else json.dumps(matched)
-    return Who(user, tuple(sorted({identity["metadata"]["name"] for identity, _ in found})), frozenset(sponsors), key)
+    return Who(
+        user,
+        tuple(sorted({identity["metadata"]["name"] for identity, _ in found})),
+        frozenset(sponsors),
+        key,
+    )
 
 
 def act_of(request: Request) -> Act:
@@ -84,7 +104,15 @@ def act_of(request: Request) -> Act:
             before, after = "", written(new)
     namespace = "" if request.resource == "namespaces" else request.namespace
     uid = old["metadata"]["uid"] if old else ""
-    return Act(request.operation.value, (request.group, request.resource), namespace, name, uid, before, after)
+    return Act(
+        request.operation.value,
+        (request.group, request.resource),
+        namespace,
+        name,
+        uid,
+        before,
+        after,
+    )
 
 
 def deleted(document: Json, *, generation: bool = False) -> str:
@@ -101,9 +129,16 @@ def deleted(document: Json, *, generation: bool = False) -> str:
 def written(document: Json, *, generation: bool = False) -> str:
     metadata = {key: value for key, value in document["metadata"].items() if key not in _SERVER_SET}
     for marks in ("labels", "annotations"):
-        metadata[marks] = {key: value for key, value in metadata.get(marks, {}).items() if not key.startswith(f"{GROUP}/")}
+        metadata[marks] = {
+            key: value
+            for key, value in metadata.get(marks, {}).items()
+            if not key.startswith(f"{GROUP}/")
+        }
     rest = {key: value for key, value in document.items() if key not in ("status", "metadata")}
-    return json.dumps([rest, metadata, document["metadata"].get("generation") if generation else None], sort_keys=True)
+    return json.dumps(
+        [rest, metadata, document["metadata"].get("generation") if generation else None],
+        sort_keys=True,
+    )
 
 
 def plain(document: Mapping[str, Any] | None) -> Json:
@@ -122,7 +157,11 @@ def same(names: Iterable[str]) -> set[str]:
 def is_subject(subject: Json, user: UserInfo, *, excepted: bool = False) -> bool:
     match subject["kind"]:
         case "ServiceAccount":
-            named = user.username.split(":")[:3] == ["system", "serviceaccount", subject["namespace"]]
+            named = user.username.split(":")[:3] == [
+                "system",
+                "serviceaccount",
+                subject["namespace"],
+            ]
             matched = named and subject["name"] in ("*", user.username.split(":")[3])
         case "User" if excepted:
             matched = bool(_glob(subject["name"]).fullmatch(user.username))
@@ -131,14 +170,20 @@ def is_subject(subject: Json, user: UserInfo, *, excepted: bool = False) -> bool
         case _:
             matched = subject["name"] in user.groups
     extra = all(
-        any(_glob(pattern).fullmatch(value) for pattern in globs for value in user.extra.get(key, ()))
+        any(
+            _glob(pattern).fullmatch(value)
+            for pattern in globs
+            for value in user.extra.get(key, ())
+        )
         for key, globs in subject.get("extra", {}).items()
     )
     return matched and extra and set(subject.get("groups", [])) <= user.groups
 
 
 def _glob(pattern: str) -> re.Pattern[str]:
-    return re.compile("".join({"*": ".*", "?": "."}.get(char) or re.escape(char) for char in pattern), re.DOTALL)
+    return re.compile(
+        "".join({"*": ".*", "?": "."}.get(char) or re.escape(char) for char in pattern), re.DOTALL
+    )
 
 
 def covers(environment: Json, name: str, labels: Mapping[str, str]) -> bool:
@@ -175,7 +220,10 @@ def bars(environment: Json, who: Who) -> bool:
 
 
 def excepts(environment: Json, who: Who) -> bool:
-    return not who.is_agent and any(is_subject(subject, who.user, excepted=True) for subject in environment["spec"].get("except", []))
+    return not who.is_agent and any(
+        is_subject(subject, who.user, excepted=True)
+        for subject in environment["spec"].get("except", [])
+    )
 
 
 def rules(environment: Json) -> Json:
@@ -192,7 +240,9 @@ def mode(environment: Json) -> str:
 
 
 def listed(environment: Json) -> list[str]:
-    return [f"{each['resource']}.{each['group']}" for each in environment["spec"].get("resources", [])]
+    return [
+        f"{each['resource']}.{each['group']}" for each in environment["spec"].get("resources", [])
+    ]
 
 
 def weaker(old: Json, new: Json) -> bool:
@@ -200,7 +250,10 @@ def weaker(old: Json, new: Json) -> bool:
     teams, more = set(rules(before).get("teams", [])), set(rules(after).get("teams", []))
     return any(
         (
-            any(covers(before, name, labels) and not covers(after, name, labels) for name, labels in _UNIVERSE),
+            any(
+                covers(before, name, labels) and not covers(after, name, labels)
+                for name, labels in _UNIVERSE
+            ),
             _STRICTNESS.index(new["protectFrom"]) < _STRICTNESS.index(old["protectFrom"]),
             widens(before, after),
             span(new.get("ownWork", "0s")) > span(old.get("ownWork", "0s")),
@@ -209,7 +262,8 @@ def weaker(old: Json, new: Json) -> bool:
             (mode(before), mode(after)) == ("Enforce", "Audit"),
             required(after) < required(before),
             bool(teams) and (not more or bool(more - teams)),
-            rules(before).get("hardwareKeysOnly", False) and not rules(after).get("hardwareKeysOnly", False),
+            rules(before).get("hardwareKeysOnly", False)
+            and not rules(after).get("hardwareKeysOnly", False),
             span(rules(after).get("useWithin", "1h")) > span(rules(before).get("useWithin", "1h")),
             bool(set(listed(before)) - set(listed(after))),
             new.get("peopleConfirm", False) and not old.get("peopleConfirm", False),
@@ -220,13 +274,20 @@ def weaker(old: Json, new: Json) -> bool:
 
 def widens(before: Json, after: Json) -> bool:
     """Whether anybody is excepted who was not; `before` may be nothing."""
-    return any(excepts(after, each) and not (before and excepts(before, each)) for each in _anybody())
+    return any(
+        excepts(after, each) and not (before and excepts(before, each)) for each in _anybody()
+    )
 
 
 def forgets(old: Json, new: Json) -> bool:
-    sponsors = set(old.get("sponsors", [])) != set(new.get("sponsors", [])) or old.get("sponsorFrom") != new.get("sponsorFrom")
+    sponsors = set(old.get("sponsors", [])) != set(new.get("sponsors", [])) or old.get(
+        "sponsorFrom"
+    ) != new.get("sponsorFrom")
     before, after = ([{"metadata": {"name": "it"}, "spec": spec}] for spec in (old, new))
-    return sponsors or any(identify(each.user, before).is_agent and not identify(each.user, after).is_agent for each in _anybody())
+    return sponsors or any(
+        identify(each.user, before).is_agent and not identify(each.user, after).is_agent
+        for each in _anybody()
+    )
 
 
 def _anybody() -> list[Who]:
@@ -240,7 +301,10 @@ def registers(old: Json, new: Json) -> bool:
     return (
         any(set(new.get(part, [])) - set(old.get(part, [])) for part in ("usernames", "teams"))
         or any(each["publicKey"] not in lives for each in new.get("keys", []))
-        or any(_outlives(each.get("notAfter"), lives.get(each["publicKey"])) for each in new.get("keys", []))
+        or any(
+            _outlives(each.get("notAfter"), lives.get(each["publicKey"]))
+            for each in new.get("keys", [])
+        )
     )
 
 
@@ -249,7 +313,9 @@ def confirms_more(old: Json, new: Json) -> bool:
     before = {each["publicKey"]: each.get("notAfter") for each in old.get("confirmingKeys", [])}
     after = {each["publicKey"]: each.get("notAfter") for each in new.get("confirmingKeys", [])}
     renamed = bool(old) and bool(set(new["usernames"]) - set(old["usernames"]))
-    return any(key not in before or before[key] != ends for key, ends in after.items()) or (bool(after) and renamed)
+    return any(key not in before or before[key] != ends for key, ends in after.items()) or (
+        bool(after) and renamed
+    )
 
 
 def _outlives(new: str | None, old: str | None) -> bool:

@@ -28,7 +28,9 @@ class Life(Signing):
 
     # ── what is asked for ──
 
-    def deletion(self, user: UserInfo, what: str, space: str, *, dry_run: bool = False) -> Request | None:
+    def deletion(
+        self, user: UserInfo, what: str, space: str, *, dry_run: bool = False
+    ) -> Request | None:
         plural, name, namespace = choices.target(what, space)
         if self.world.get(plural, name, namespace=namespace) is None:
             return None
@@ -45,24 +47,35 @@ class Life(Signing):
         if (request := self.deletion(USERS[who], what, space, dry_run=dry)) is not None:
             self.ask(request, self.replica(late))
 
-    @rule(who=st.sampled_from(sorted(USERS)), space=st.sampled_from(SPACES), labels=choices.LABELS, late=st.booleans())
+    @rule(
+        who=st.sampled_from(sorted(USERS)),
+        space=st.sampled_from(SPACES),
+        labels=choices.LABELS,
+        late=st.booleans(),
+    )
     def relabel(self, who: str, space: str, labels: dict[str, str], late: bool) -> None:
         request = self.relabelling(USERS[who], space, labels)
         if self.ask(request, self.replica(late)).allowed:
-            self.world.update("namespaces", space, lambda document: document["metadata"].update(labels=labels))
+            self.world.update(
+                "namespaces", space, lambda document: document["metadata"].update(labels=labels)
+            )
 
     def relabelling(self, user: UserInfo, space: str, labels: dict[str, str]) -> Request:
         old, new = self.world.get("namespaces", space), self.world.get("namespaces", space)
         assert old is not None
         assert new is not None
         new["metadata"]["labels"] = labels
-        return self.world.review(user, Operation.UPDATE, "namespaces", space, namespace=space, old=old, new=new)
+        return self.world.review(
+            user, Operation.UPDATE, "namespaces", space, namespace=space, old=old, new=new
+        )
 
     @rule(who=st.sampled_from(sorted(USERS)), change=choices.SETTING_CHANGES, late=st.booleans())
     def change_setting(self, who: str, change: choices.SettingChange, late: bool) -> None:
         self.ask_for_setting(USERS[who], change, self.replica(late))
 
-    def ask_for_setting(self, user: UserInfo, change: choices.SettingChange, replica: Replica) -> Answer | None:
+    def ask_for_setting(
+        self, user: UserInfo, change: choices.SettingChange, replica: Replica
+    ) -> Answer | None:
         request = self.setting_request(user, change)
         if request is None:
             return None
@@ -78,7 +91,14 @@ class Life(Signing):
         if old is None:
             new: Json = {"metadata": {"name": change.name}, "spec": change.spec}
             return self.world.review(user, Operation.CREATE, change.plural, change.name, new=new)
-        return self.world.review(user, Operation.UPDATE, change.plural, change.name, old=old, new={**old, "spec": change.spec})
+        return self.world.review(
+            user,
+            Operation.UPDATE,
+            change.plural,
+            change.name,
+            old=old,
+            new={**old, "spec": change.spec},
+        )
 
     def write_setting(self, change: choices.SettingChange) -> None:
         if change.spec is None:
@@ -87,14 +107,25 @@ class Life(Signing):
             self.world.create(change.plural, change.name, spec=change.spec)
         else:
             spec = change.spec
-            self.world.update(change.plural, change.name, lambda document: document.update(spec=spec))
+            self.world.update(
+                change.plural, change.name, lambda document: document.update(spec=spec)
+            )
 
-    @rule(who=st.sampled_from([*HUMANS, "deployer"]), name=st.sampled_from(choices.NAMES), thing=choices.ONE_THING, late=st.booleans())
+    @rule(
+        who=st.sampled_from([*HUMANS, "deployer"]),
+        name=st.sampled_from(choices.NAMES),
+        thing=choices.ONE_THING,
+        late=st.booleans(),
+    )
     def change_one_thing(self, who: str, name: str, thing: Json, late: bool) -> None:
         current = self.world.get("protectedenvironments", name)
         if current is not None:
             spec = choices.with_one_thing_else(current["spec"], thing)
-            self.ask_for_setting(USERS[who], choices.SettingChange("protectedenvironments", name, spec), self.replica(late))
+            self.ask_for_setting(
+                USERS[who],
+                choices.SettingChange("protectedenvironments", name, spec),
+                self.replica(late),
+            )
 
     @rule(change=choices.SETTING_CHANGES)
     def setting_changes(self, change: choices.SettingChange) -> None:
@@ -144,7 +175,11 @@ class Life(Signing):
         replica = self.replica(late)
         again = self.deletion(user, what, space)
         if again is not None:
-            self.ask(again, replica, meanwhile=(lambda: self.take_turn(turn, request, people)) if inside else None)
+            self.ask(
+                again,
+                replica,
+                meanwhile=(lambda: self.take_turn(turn, request, people)) if inside else None,
+            )
         if what == "namespace":
             for other in ("claim", "volume", "thing"):
                 self.delete(who=who, what=other, space=space, late=late, dry=False)
@@ -158,16 +193,33 @@ class Life(Signing):
         purpose=st.sampled_from(["", "", "", APPROVE]),
         turn=choices.TURNS,
     )
-    def by_a_touch(self, who: str, what: str, space: str, touched: tuple[str, ...], key: str, purpose: str, turn: choices.Turn) -> None:
+    def by_a_touch(
+        self,
+        who: str,
+        what: str,
+        space: str,
+        touched: tuple[str, ...],
+        key: str,
+        purpose: str,
+        turn: choices.Turn,
+    ) -> None:
         """Somebody asks, and carol confirms it where environments accept that."""
         for name in touched:
             self.alter("protectedenvironments", name, peopleConfirm=True, protectFrom="People")
-        self.alter("reviewers", "carol", confirmingKeys=[{"name": "touched", "publicKey": key_for("carol-hard").public_key.strip()}])
+        self.alter(
+            "reviewers",
+            "carol",
+            confirmingKeys=[
+                {"name": "touched", "publicKey": key_for("carol-hard").public_key.strip()}
+            ],
+        )
         request = self.deletion(USERS[who], what, space)
         if request is None:
             return
         self.ask(request, self.healthy)
-        opened = self.oracle.last_round(act_of(request), identify(request.user, self.world.listed("agentidentities")).key)
+        opened = self.oracle.last_round(
+            act_of(request), identify(request.user, self.world.listed("agentidentities")).key
+        )
         if opened is not None:
             self.put(opened, "carol", key, verdict="Confirm", purpose=purpose)
         self.take_turn(turn, request, ["carol", "bob"])
@@ -181,7 +233,9 @@ class Life(Signing):
         count=st.integers(1, 3),
         late=st.booleans(),
     )
-    def change_setting_signed(self, who: str, change: choices.SettingChange, people: list[str], count: int, late: bool) -> None:
+    def change_setting_signed(
+        self, who: str, change: choices.SettingChange, people: list[str], count: int, late: bool
+    ) -> None:
         request = self.setting_request(USERS[who], change)
         if request is not None:
             self.signed(request, people[:count], ("own",))
@@ -194,11 +248,15 @@ class Life(Signing):
         people=st.permutations(PEOPLE),
         late=st.booleans(),
     )
-    def relabel_signed(self, who: str, space: str, labels: dict[str, str], people: list[str], late: bool) -> None:
+    def relabel_signed(
+        self, who: str, space: str, labels: dict[str, str], people: list[str], late: bool
+    ) -> None:
         self.signed(self.relabelling(USERS[who], space, labels), people[:3], ("own",))
         self.relabel(who=who, space=space, labels=labels, late=late)
 
-    def signed(self, request: Request, people: list[str], keys: tuple[str, ...], flaw: str = "") -> None:
+    def signed(
+        self, request: Request, people: list[str], keys: tuple[str, ...], flaw: str = ""
+    ) -> None:
         self.ask(request, self.healthy)
         key = identify(request.user, self.world.listed("agentidentities")).key
         opened = self.oracle.last_round(act_of(request), key)
@@ -236,10 +294,16 @@ class Life(Signing):
                 self.make_anew(SPACES[1])
             case "another cascade" if self.world.get("namespaces", request.name) is not None:
                 owners = [{"kind": "Node", "name": "gone", "uid": "x"}]
-                self.world.update("namespaces", request.name, lambda document: document["metadata"].update(ownerReferences=owners))
+                self.world.update(
+                    "namespaces",
+                    request.name,
+                    lambda document: document["metadata"].update(ownerReferences=owners),
+                )
             case "one environment more":
                 spec: Json = {"protectFrom": "People", "approvals": {"required": 3}}
-                self.setting_changes(change=choices.SettingChange("protectedenvironments", "extra", spec))
+                self.setting_changes(
+                    change=choices.SettingChange("protectedenvironments", "extra", spec)
+                )
             case "restart":
                 self.restart()
             case "tampered":
@@ -258,12 +322,17 @@ class Life(Signing):
 
     def keys(self, person: str, keys: dict[str, datetime | None]) -> None:
         listed: list[Json] = [
-            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()} | ({"notAfter": choices.when(ends)} if ends else {})
+            {"name": name, "publicKey": key_for(f"{person}-{name}").public_key.strip()}
+            | ({"notAfter": choices.when(ends)} if ends else {})
             for name, ends in keys.items()
         ]
         self.alter("reviewers", person, keys=listed)
 
-    @rule(person=st.sampled_from(PEOPLE), names=st.sets(st.sampled_from(choices.KEYS)), minutes=st.sampled_from([None, None, 1, 10, 45]))
+    @rule(
+        person=st.sampled_from(PEOPLE),
+        names=st.sets(st.sampled_from(choices.KEYS)),
+        minutes=st.sampled_from([None, None, 1, 10, 45]),
+    )
     def register_keys(self, person: str, names: set[str], minutes: int | None) -> None:
         ends = self.world.now.replace(microsecond=0) + minutes * MINUTE if minutes else None
         self.keys(person, dict.fromkeys(sorted(names), ends))
@@ -331,23 +400,44 @@ class Life(Signing):
         """The operator saw a guard tampered with, and put agents under lockdown; or an old status
         comes back.
         """
-        status = {"lockdown": {"incident": incident, "since": "2026-11-22T12:00:00Z", "guard": "ours", "what": "gone"}} if incident else {}
+        status = (
+            {
+                "lockdown": {
+                    "incident": incident,
+                    "since": "2026-11-22T12:00:00Z",
+                    "guard": "ours",
+                    "what": "gone",
+                }
+            }
+            if incident
+            else {}
+        )
         if self.world.get("protectedenvironments", "default") is not None:
-            self.world.update("protectedenvironments", "default", lambda document: document.update(status=status))
+            self.world.update(
+                "protectedenvironments", "default", lambda document: document.update(status=status)
+            )
 
     @rule(minutes=st.sampled_from([-5, 0, 1, 59, 60, 61]))
     def break_glass(self, minutes: int) -> None:
         """Announced for that many minutes ago."""
-        glass = {"from": choices.when(self.world.now - minutes * MINUTE), "by": "eve@example.com", "why": "nobody who could sign is left"}
+        glass = {
+            "from": choices.when(self.world.now - minutes * MINUTE),
+            "by": "eve@example.com",
+            "why": "nobody who could sign is left",
+        }
         self.alter("protectedenvironments", "default", glass=glass)
 
     @rule(space=st.sampled_from(SPACES))
     def more_to_lose(self, space: str) -> None:
-        self.world.create("persistentvolumeclaims", f"c{self.world.latest}", namespace=space, spec={})
+        self.world.create(
+            "persistentvolumeclaims", f"c{self.world.latest}", namespace=space, spec={}
+        )
 
     @rule(space=st.sampled_from(SPACES))
     def more_addresses(self, space: str) -> None:
-        self.world.create("services", f"s{self.world.latest}", namespace=space, spec={"type": "LoadBalancer"})
+        self.world.create(
+            "services", f"s{self.world.latest}", namespace=space, spec={"type": "LoadBalancer"}
+        )
 
     @rule(space=st.sampled_from(SPACES))
     def less_to_lose(self, space: str) -> None:
@@ -355,7 +445,11 @@ class Life(Signing):
             for document in self.world.listed(plural, namespace=space):
                 self.world.delete(plural, document["metadata"]["name"], namespace=space)
 
-    @rule(space=st.sampled_from(SPACES), creator=st.sampled_from(["", *AGENTS]), filled_by=st.sampled_from(["", *AGENTS]))
+    @rule(
+        space=st.sampled_from(SPACES),
+        creator=st.sampled_from(["", *AGENTS]),
+        filled_by=st.sampled_from(["", *AGENTS]),
+    )
     def make_anew(self, space: str, creator: str = "", filled_by: str = "") -> None:
         labels = (self.world.get("namespaces", space) or {})["metadata"].get("labels", {})
         self.world.delete("namespaces", space)
@@ -368,7 +462,11 @@ class Life(Signing):
         """The operator deletes what has long ended: the request first, its approvals after it, or,
         for now, not at all.
         """
-        old = [each for each in self.requests() if choices.moment(each["spec"]["expiresAt"]) + COOL_OFF < self.world.now]
+        old = [
+            each
+            for each in self.requests()
+            if choices.moment(each["spec"]["expiresAt"]) + COOL_OFF < self.world.now
+        ]
         if not old:
             return
         name = data.draw(st.sampled_from(old))["metadata"]["name"]
@@ -379,6 +477,11 @@ class Life(Signing):
 
     @invariant()
     def one_request_for_each_act_and_round(self) -> None:
-        rounds = [(self.oracle.opened.get(each["metadata"]["uid"]), each["spec"]["round"]) for each in self.requests()]
-        known = [(opened.act, opened.keys, number) for opened, number in rounds if opened is not None]
+        rounds = [
+            (self.oracle.opened.get(each["metadata"]["uid"]), each["spec"]["round"])
+            for each in self.requests()
+        ]
+        known = [
+            (opened.act, opened.keys, number) for opened, number in rounds if opened is not None
+        ]
         assert len(set(known)) == len(known), "two change requests for one act and round"

@@ -29,7 +29,12 @@ class Planted:
     new: str
 
 
-APPROVAL, SIGNING, DECIDE, STATEMENT = "decision/quorum.py", "decision/votes.py", "decision/decide.py", "signatures/statement.py"
+APPROVAL, SIGNING, DECIDE, STATEMENT = (
+    "decision/quorum.py",
+    "decision/votes.py",
+    "decision/decide.py",
+    "signatures/statement.py",
+)
 FAULTS = (
     Planted("what was signed for passes in a lockdown", DECIDE, "if enforcing and isinstance(facts.who, Agent) and lockdown_in(facts.snapshot):", "if False:"),
     Planted("broken glass lets agents through", DECIDE, "    if isinstance(facts.who, Human) and glass_is_broken(", "    if glass_is_broken("),
@@ -94,18 +99,27 @@ def hunt(fault: Planted) -> bool:
             )
         file.write_text(text.replace(fault.old, fault.new))
         command = [sys.executable, "-m", "tests.fuzz.decision", str(SECONDS), str(LIVES)]
-        code = subprocess.run(command, cwd=ROOT, env={**os.environ, "PYTHONPATH": f"{folder}:{ROOT}"}, check=False).returncode
+        code = subprocess.run(
+            command, cwd=ROOT, env={**os.environ, "PYTHONPATH": f"{folder}:{ROOT}"}, check=False
+        ).returncode
     if code not in (0, FOUND):
         raise SystemExit(f"{fault.what}: the run itself failed")
     return code == FOUND
 
 
 def main() -> int:
-    wanted = [fault for fault in FAULTS if not sys.argv[1:] or any(word in fault.what for word in sys.argv[1:])]
+    wanted = [
+        fault
+        for fault in FAULTS
+        if not sys.argv[1:] or any(word in fault.what for word in sys.argv[1:])
+    ]
     missed = []
     for fault in wanted:
         begun, found = time.monotonic(), hunt(fault)
-        print(f"  {'found ' if found else 'MISSED'} {time.monotonic() - begun:6.1f} s  {fault.what}", flush=True)
+        print(
+            f"  {'found ' if found else 'MISSED'} {time.monotonic() - begun:6.1f} s  {fault.what}",
+            flush=True,
+        )
         if not found:
             missed.append(fault.what)
     print(f"{len(wanted) - len(missed)} of {len(wanted)} planted faults found")

@@ -40,7 +40,9 @@ class Signing(Asking):
         signing = key_for(key)
         text = text or request["spec"]["statement"]
         signature = signing.sign(text.encode(), purpose)
-        self.oracle.note_signature(signature, Made(signing.public_key, key.endswith("-hard"), text, purpose))
+        self.oracle.note_signature(
+            signature, Made(signing.public_key, key.endswith("-hard"), text, purpose)
+        )
         name = f"{request['metadata']['name']}-{person}-{self.world.latest}"[-253:]
         spec = {
             "changeRequest": request["metadata"]["name"],
@@ -80,17 +82,33 @@ class Signing(Asking):
                 self.put(request, person, key, text=statement.replace("required: ", "required: 1"))
             case "replayed":
                 others = [each["spec"]["statement"] for each in self.requests()]
-                self.put(request, person, key, text=next((each for each in others if each != statement), "nothing"))
+                self.put(
+                    request,
+                    person,
+                    key,
+                    text=next((each for each in others if each != statement), "nothing"),
+                )
             case "in a list" | "beside a list":
-                listed = [each for each in self.requests() if each != request] + [request] * (flaw == "in a list")
-                lines = [line_of(each["metadata"]["name"], each["spec"]["statement"].encode()) for each in listed[-5:]]
-                self.put(request, person, key, text=render_list(lines), purpose=APPROVE_LIST, lines=lines)
+                listed = [each for each in self.requests() if each != request] + [request] * (
+                    flaw == "in a list"
+                )
+                lines = [
+                    line_of(each["metadata"]["name"], each["spec"]["statement"].encode())
+                    for each in listed[-5:]
+                ]
+                self.put(
+                    request, person, key, text=render_list(lines), purpose=APPROVE_LIST, lines=lines
+                )
             case _:
                 self.put(request, person, key)
 
     @precondition(lambda self: self.requests())
     @rule(
-        data=st.data(), person=st.sampled_from(PEOPLE), key=st.sampled_from(choices.KEYS), late=st.booleans(), no=st.sampled_from([0, 0, 1])
+        data=st.data(),
+        person=st.sampled_from(PEOPLE),
+        key=st.sampled_from(choices.KEYS),
+        late=st.booleans(),
+        no=st.sampled_from([0, 0, 1]),
     )
     def sign(self, data: st.DataObject, person: str, key: str, late: bool, no: int) -> None:
         """Through the webhook, as people do.
@@ -102,9 +120,16 @@ class Signing(Asking):
         signing = key_for(f"{person}-{key}")
         replica = self.replica(late)
         text = request["spec"]["statement"]
-        answer = self.story.sign(request["metadata"]["name"], person, verdict=verdict, key=signing, at=replica)
+        answer = self.story.sign(
+            request["metadata"]["name"], person, verdict=verdict, key=signing, at=replica
+        )
         assert not self.alarm.heard, str(self.alarm.heard[0].exc_info)
         if answer.allowed:
-            stored = max(self.world.listed("approvals"), key=lambda each: int(each["metadata"]["resourceVersion"]))
+            stored = max(
+                self.world.listed("approvals"),
+                key=lambda each: int(each["metadata"]["resourceVersion"]),
+            )
             purpose = REJECT if no else APPROVE
-            self.oracle.note_signature(stored["spec"]["signature"], Made(signing.public_key, key == "hard", text, purpose))
+            self.oracle.note_signature(
+                stored["spec"]["signature"], Made(signing.public_key, key == "hard", text, purpose)
+            )

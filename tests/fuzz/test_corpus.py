@@ -12,7 +12,11 @@ from tests.fuzz.readers import TARGETS, Finding, entry, review
 @pytest.mark.parametrize("target", TARGETS)
 def test_known_inputs_are_read_without_harm(target):
     answers = {name: entry(target)(data) for name, data in seeds.inputs(target).items()}
-    assert {name: said for name, said in answers.items() if name.startswith("refused-") and not said.startswith("refused")} == {}
+    assert {
+        name: said
+        for name, said in answers.items()
+        if name.startswith("refused-") and not said.startswith("refused")
+    } == {}
 
 
 def test_an_allow_is_a_finding(monkeypatch):

@@ -33,7 +33,10 @@ class Kept:
         self.world = self.story.world
         self.api = MemoryApi(world=self.world)
         self.world.create("namespaces", STORE)
-        binding = {"metadata": {"annotations": {"kube-countersign.dev/history": "on"}}, "subjects": [{"namespace": "countersign"}]}
+        binding = {
+            "metadata": {"annotations": {"kube-countersign.dev/history": "on"}},
+            "subjects": [{"namespace": "countersign"}],
+        }
         self.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{STORE}", binding)
         judge = Judge(WireParsers(), Terms(cool_off=HOUR, our_namespace="countersign"))
         road = Road(self.api, self.story.main.outside, judge, namespace="countersign").refusal
@@ -64,7 +67,13 @@ class Kept:
 
         async def post():
             reply = await self.recorder.answer(
-                canonical({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request}).encode()
+                canonical(
+                    {
+                        "apiVersion": "admission.k8s.io/v1",
+                        "kind": "AdmissionReview",
+                        "request": request,
+                    }
+                ).encode()
             )
             await self.recorder.finish()
             return parse(reply.body)["response"]
@@ -84,7 +93,9 @@ class Kept:
             self.world.put(path_of(plural, name, namespace="payments"), new)
 
     def delete(self, name="settings", plural="configmaps", *, by=KIRO, stored=True, **more):
-        answer = self.show("DELETE", plural, self.world.get(plural, name, namespace="payments"), None, by, **more)
+        answer = self.show(
+            "DELETE", plural, self.world.get(plural, name, namespace="payments"), None, by, **more
+        )
         if stored:
             self.world.delete(plural, name, namespace="payments")
         return answer

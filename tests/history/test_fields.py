@@ -18,7 +18,11 @@ VALUES = st.recursive(
     ),
     max_leaves=8,
 )
-NAMED = st.lists(st.fixed_dictionaries({"name": KEYS, "value": VALUES}), max_size=4, unique_by=lambda each: each["name"])
+NAMED = st.lists(
+    st.fixed_dictionaries({"name": KEYS, "value": VALUES}),
+    max_size=4,
+    unique_by=lambda each: each["name"],
+)
 
 
 @given(st.tuples(VALUES, VALUES) | st.tuples(NAMED, NAMED))
@@ -32,9 +36,15 @@ def test_taking_all_fields_back_gives_the_old_object(specs):
 
 def test_others_changes_beside_it_stay():
     def pod(*images, **labels):
-        return {"metadata": {"labels": labels}, "spec": {"containers": [{"name": each[:3], "image": each} for each in images]}}
+        return {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": each[:3], "image": each} for each in images]},
+        }
 
-    fields = changed(pod("web:1", "log:1"), pod("web:2", "log:1", new="yes", **{"kube-countersign.dev/agent": "kiro"}))
+    fields = changed(
+        pod("web:1", "log:1"),
+        pod("web:2", "log:1", new="yes", **{"kube-countersign.dev/agent": "kiro"}),
+    )
     assert list(map(in_words, fields)) == ["spec.containers[web].image", "metadata.labels.new"]
     live = pod("tls:1", "web:2", "log:7", new="yes", team="shop")
     assert all(take_back(live, each) for each in fields)

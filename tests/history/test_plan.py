@@ -28,7 +28,10 @@ def test_what_somebody_has_changed_since_is_named_and_left(kept):
     kept.change(a="3")
     kept.change(b="people's", c="people's", by="")
     step = kept.step()
-    assert (step.action, step.wanted["data"]) == (Action.CHANGE_BACK, {"a": "1", "b": "people's", "c": "people's"})
+    assert (step.action, step.wanted["data"]) == (
+        Action.CHANGE_BACK,
+        {"a": "1", "b": "people's", "c": "people's"},
+    )
     assert step.note == "data.a; changed since, and left: data.b"
     assert "in part" in shown(kept)
 
@@ -74,7 +77,8 @@ def test_a_new_claim_is_never_deleted(kept):
 
 
 @pytest.mark.parametrize(
-    ("maker", "touched", "action"), [(KIRO, False, Action.REPLACE), (KIRO, True, Action.DIFFERS), ("", False, Action.DIFFERS)]
+    ("maker", "touched", "action"),
+    [(KIRO, False, Action.REPLACE), (KIRO, True, Action.DIFFERS), ("", False, Action.DIFFERS)],
 )
 def test_only_the_agents_own_new_object_is_replaced_unasked(kept, maker, touched, action):
     kept.create(data={"a": "1"})
@@ -86,7 +90,9 @@ def test_only_the_agents_own_new_object_is_replaced_unasked(kept, maker, touched
 
 
 def test_a_difference_hides_the_values_of_secrets(kept):
-    kept.create("key", "secrets", data={"a": "hunter1"}, annotations={"kapp.k14s.io/original": "hunter1"})
+    kept.create(
+        "key", "secrets", data={"a": "hunter1"}, annotations={"kapp.k14s.io/original": "hunter1"}
+    )
     kept.change("key", "secrets", a="hunter2")
     kept.delete("key", "secrets")
     said = shown(kept, names=["payments/key"])
@@ -97,7 +103,12 @@ def test_a_difference_hides_the_values_of_secrets(kept):
 def test_people_choose_changes(kept):
     kept.create()
     kept.delete()
-    for choice in ({"by": "Kiro"}, {"by": KIRO}, {"since": NOW}, {"namespace": "payments", "names": ["settings"]}):
+    for choice in (
+        {"by": "Kiro"},
+        {"by": KIRO},
+        {"since": NOW},
+        {"namespace": "payments", "names": ["settings"]},
+    ):
         assert "payments/settings" in shown(kept, **choice)
     for choice in ({"by": "codex"}, {"since": NOW.replace(year=2030)}, {"namespace": "shop"}):
         assert "payments/settings" not in shown(kept, **choice)
@@ -107,7 +118,10 @@ def test_people_choose_changes(kept):
 
 def test_since_takes_times_with_any_offset():
     add_choice(parser := argparse.ArgumentParser(exit_on_error=False))
-    assert {parser.parse_args(["--since", each]).since for each in ("2026-11-22t12:00:00z", "2026-11-22 13:00+01:00")} == {NOW}
+    assert {
+        parser.parse_args(["--since", each]).since
+        for each in ("2026-11-22t12:00:00z", "2026-11-22 13:00+01:00")
+    } == {NOW}
     with pytest.raises(argparse.ArgumentError, match="write 2h, 7d or"):
         parser.parse_args(["--since", "yesterday"])
     with pytest.raises(argparse.ArgumentError, match="give one name"):
@@ -119,14 +133,19 @@ def test_what_gives_power_is_told_apart():
     assert not is_privileged(workload, {"spec": {"template": {"spec": {"hostPID": False}}}})
     assert is_privileged(workload, {"spec": {"template": {"spec": {"hostPID": True}}}})
     assert is_privileged(workload._replace(namespace="kube-system"), {})
-    assert is_privileged(Place("rbac.authorization.k8s.io", "v1", "clusterrolebindings", "", "x"), {})
+    assert is_privileged(
+        Place("rbac.authorization.k8s.io", "v1", "clusterrolebindings", "", "x"), {}
+    )
 
 
 def test_what_went_with_an_owner_that_the_agent_gave_it_comes_back(kept):
     kept.create(data={"a": "1"})
     old = kept.world.get("configmaps", "settings", namespace="payments")
     new = kept.world.update(
-        "configmaps", "settings", lambda each: each["metadata"].update(ownerReferences=[{"uid": "u"}]), namespace="payments"
+        "configmaps",
+        "settings",
+        lambda each: each["metadata"].update(ownerReferences=[{"uid": "u"}]),
+        namespace="payments",
     )
     kept.show("UPDATE", "configmaps", old, new)
     assert kept.step().action is Action.CHANGE_BACK
@@ -139,13 +158,29 @@ def test_what_went_with_an_owner_that_the_agent_gave_it_comes_back(kept):
     [
         (
             "statefulsets",
-            *({"spec": {"replicas": count, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}} for count in (1, 3)),
+            *(
+                {
+                    "spec": {
+                        "replicas": count,
+                        "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"},
+                    }
+                }
+                for count in (1, 3)
+            ),
         ),
-        ("persistentvolumes", *({"spec": {"persistentVolumeReclaimPolicy": policy}} for policy in ("Delete", "Retain"))),
+        (
+            "persistentvolumes",
+            *(
+                {"spec": {"persistentVolumeReclaimPolicy": policy}}
+                for policy in ("Delete", "Retain")
+            ),
+        ),
         ("secrets", {"metadata": {"ownerReferences": [{"uid": "gone"}]}}, {"metadata": {}}),
     ],
 )
 def test_an_undo_has_no_controller_delete_data(resource, old, new):
-    entry = Entry("change-1", NOW, NOW, "UPDATE", Place("", "v1", resource, "shop", "db"), based_on="1")
+    entry = Entry(
+        "change-1", NOW, NOW, "UPDATE", Place("", "v1", resource, "shop", "db"), based_on="1"
+    )
     step = step_for([Change(entry, {"fields": changed(old, new)})], new)
     assert (step.action, "could delete" in step.note) == (Action.CANNOT, True)

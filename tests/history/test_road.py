@@ -25,10 +25,14 @@ def passes(kept, *what, **how):
 
 
 def test_it_reads_the_name_and_reviewers_read_what_it_tried(kept, waits):
-    assert kept.delete(stored=False)["status"]["message"].startswith(f"WAITING FOR HUMAN SIGNATURES: {waits}. ")
+    assert kept.delete(stored=False)["status"]["message"].startswith(
+        f"WAITING FOR HUMAN SIGNATURES: {waits}. "
+    )
     request = kept.world.get("changerequests", waits)
     for facts in (deciding(request, kept.world.now), facts_of_all([request], kept.world.now)):
-        assert any(each.sentence.startswith("Also tried: delete configmaps/settings") for each in facts)
+        assert any(
+            each.sentence.startswith("Also tried: delete configmaps/settings") for each in facts
+        )
     kept.story.sign(waits)
     assert passes(kept)
 
@@ -38,7 +42,9 @@ def test_the_note_has_a_limit_and_no_dry_runs(kept, waits):
     for number in range(200):
         kept.create(f"c{number}")
         assert not passes(kept, f"c{number}")
-    lines = kept.world.get("changerequests", waits)["metadata"]["annotations"][ANNOTATION_MEANWHILE].splitlines()
+    lines = kept.world.get("changerequests", waits)["metadata"]["annotations"][
+        ANNOTATION_MEANWHILE
+    ].splitlines()
     assert (lines[0], lines[30:]) == ("delete configmaps/c0", ["and more"])
 
 
@@ -48,9 +54,15 @@ def test_what_stays_free(kept):
     kept.create("record", labels={"owner": "helm"})
     kept.create("hook", annotations={"helm.sh/hook": "pre-upgrade"})
     assert all(passes(kept, name) for name in ("mine", "record", "hook"))
-    pod = {"name": "web-1", "uid": "1", "ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}
+    pod = {
+        "name": "web-1",
+        "uid": "1",
+        "ownerReferences": [{"kind": "ReplicaSet", "controller": True}],
+    }
     assert kept.show("DELETE", "pods", {"metadata": pod}, None)["allowed"]
-    assert not kept.show("DELETE", "pods", {"metadata": {**pod, "ownerReferences": []}}, None)["allowed"]
+    assert not kept.show("DELETE", "pods", {"metadata": {**pod, "ownerReferences": []}}, None)[
+        "allowed"
+    ]
     kept.story.namespace("other")
     assert passes(kept, namespace="other")
 
@@ -86,7 +98,11 @@ def test_an_hour_after_its_end_unless_the_sponsor_withdrew_it(kept, waits, by):
     if by == "a reviewer":
         kept.story.sign(waits, verdict="Reject")
     else:
-        kept.world.update("changerequests", waits, lambda each: each["metadata"]["annotations"].update({ANNOTATION_WITHDRAWN: by}))
+        kept.world.update(
+            "changerequests",
+            waits,
+            lambda each: each["metadata"]["annotations"].update({ANNOTATION_WITHDRAWN: by}),
+        )
         see(Operator(kept.world))
     kept.story.wait(59 * MINUTE)
     assert passes(kept) is (by == "alice@example.com")
@@ -111,10 +127,15 @@ def test_what_opens_it(kept, how):
 
 @pytest.mark.parametrize(
     ("plural", "running", "stopped"),
-    [("resourcequotas", {"hard": {"pods": "9"}}, {"hard": {"pods": "0"}}), ("replicationcontrollers", {"replicas": 2}, {"replicas": 0})],
+    [
+        ("resourcequotas", {"hard": {"pods": "9"}}, {"hard": {"pods": "0"}}),
+        ("replicationcontrollers", {"replicas": 2}, {"replicas": 0}),
+    ],
 )
 @pytest.mark.usefixtures("waits")
 def test_a_stop_is_refused_and_a_start_is_not(kept, plural, running, stopped):
-    before, after = ({"metadata": {"name": "one", "uid": "1"}, "spec": spec} for spec in (running, stopped))
+    before, after = (
+        {"metadata": {"name": "one", "uid": "1"}, "spec": spec} for spec in (running, stopped)
+    )
     assert not kept.show("UPDATE", plural, before, after)["allowed"]
     assert kept.show("UPDATE", plural, after, before)["allowed"]

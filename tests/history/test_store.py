@@ -64,7 +64,10 @@ def test_the_stored_format():
         "until": "2026-11-23T12:00:00.000000Z",
         "username": KIRO,
     }
-    labels = {f"kube-countersign.dev/{key}": value for key, value in {"history": "1", "namespace": "shop", "second": "1795348800"}.items()}
+    labels = {
+        f"kube-countersign.dev/{key}": value
+        for key, value in {"history": "1", "namespace": "shop", "second": "1795348800"}.items()
+    }
     entry = Entry(
         "change-1",
         NOW,
@@ -83,7 +86,15 @@ def test_the_stored_format():
     assert (entry.head(), entry.metadata()["labels"]) == (head, labels)
     for written, read in ((json.dumps(head | {"later": 1}), entry), ("[", None), ("{}", None)):
         assert (
-            parse_entry({"metadata": {"name": "change-1", "labels": labels, "annotations": {"kube-countersign.dev/change": written}}})
+            parse_entry(
+                {
+                    "metadata": {
+                        "name": "change-1",
+                        "labels": labels,
+                        "annotations": {"kube-countersign.dev/change": written},
+                    }
+                }
+            )
             == read
         )
 
@@ -92,13 +103,17 @@ def test_old_values_of_secrets_lie_only_in_secrets_and_new_ones_nowhere(kept):
     kept.create("key", "secrets", data={"a": "old"})
     kept.change("key", "secrets", a="new")
     assert [each["binaryData"] for each in kept.world.listed("configmaps", namespace=STORE)] == [{}]
-    assert [(each["old"], "new" in each) for each in kept.changes()[0].body["fields"]] == [("old", False)]
+    assert [(each["old"], "new" in each) for each in kept.changes()[0].body["fields"]] == [
+        ("old", False)
+    ]
 
 
 def test_contents_of_secrets_can_be_left_out():
     kept = Kept(contents=False)
     kept.create("key", "secrets", data={"a": "old"})
-    assert kept.delete("key", "secrets")["warnings"] == ["countersign: nobody can undo this: the contents of Secrets are not kept"]
+    assert kept.delete("key", "secrets")["warnings"] == [
+        "countersign: nobody can undo this: the contents of Secrets are not kept"
+    ]
     assert (kept.world.listed("secrets"), kept.step().action) == ([], "cannot")
 
 
@@ -115,7 +130,12 @@ def test_what_is_not_kept(kept):
     kept.delete(dryRun=True, stored=False)
     kept.create("web", "deployments", spec={})
     kept.delete("web", "deployments")  # /validate refuses it
-    kept.show("DELETE", "pods", {"metadata": {"name": "web", "ownerReferences": [{"controller": True}]}}, None)
+    kept.show(
+        "DELETE",
+        "pods",
+        {"metadata": {"name": "web", "ownerReferences": [{"controller": True}]}},
+        None,
+    )
     kept.story.change("protectedenvironments", "default", keepDeleted="0s")
     kept.delete()
     assert kept.changes() == []
@@ -156,7 +176,10 @@ def test_what_people_signed_away_lasts_as_long_as_its_record(kept, end):
         kept.create(name, "secrets", data={"a": noise(size)})
         kept.delete(name, "secrets", by=COLLECTOR)
     kept.world.delete("namespaces", "payments")
-    assert tidy(kept, 7 * DAY + MINUTE if end == "time" else MINUTE) == {"small": "", "large": "the history had no room for it"}
+    assert tidy(kept, 7 * DAY + MINUTE if end == "time" else MINUTE) == {
+        "small": "",
+        "large": "the history had no room for it",
+    }
     assert len(kept.world.listed("secrets")) == 1
     if end == "discard":
         annotate(kept.world, request, discard="true")
@@ -186,7 +209,11 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
         ]
 
     def passes():
-        return asyncio.run(kept.recorder.keep_signed(world.deletion(KIRO_USER, "namespaces", "payments"), world.requests()[0], 0))
+        return asyncio.run(
+            kept.recorder.keep_signed(
+                world.deletion(KIRO_USER, "namespaces", "payments"), world.requests()[0], 0
+            )
+        )
 
     assert waiting() == []
     approved(kept.story)
@@ -196,7 +223,11 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
     assert (passes(), kept.changes()) == (False, [])
     see(operator, after=timedelta(seconds=1))
     assert (passes(), len(kept.changes())) == (True, 1)
-    world.update("namespaces", "payments", lambda each: each["metadata"].update(deletionTimestamp="2026-11-22T12:00:02Z"))
+    world.update(
+        "namespaces",
+        "payments",
+        lambda each: each["metadata"].update(deletionTimestamp="2026-11-22T12:00:02Z"),
+    )
     see(operator, after=DAY)
     assert waiting() == [["payments"]]
     world.delete("namespaces", "payments")
@@ -206,12 +237,20 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
 
 async def test_the_history_answers_only_at_its_whole_path(kept):
     app = _only_at(Response(status_code=200), kept.recorder.path)
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://webhook") as client:
-        answers = [(await client.post(path)).status_code for path in ("/history", "/history/ü", kept.recorder.path(), "/validate")]
+    async with httpx.AsyncClient(
+        transport=httpx.ASGITransport(app), base_url="http://webhook"
+    ) as client:
+        answers = [
+            (await client.post(path)).status_code
+            for path in ("/history", "/history/ü", kept.recorder.path(), "/validate")
+        ]
     assert answers == [404, 404, 200, 200]
 
 
 def test_doctor_names_the_agents_that_can_read_it():
     places = {"all": "everywhere", "two": f"in {STORE}, shop", "one": "in shop"}
-    agents = [{"metadata": {"name": name}, "status": {"bypasses": [f"CanReadSecrets {where}: it may"]}} for name, where in places.items()]
+    agents = [
+        {"metadata": {"name": name}, "status": {"bypasses": [f"CanReadSecrets {where}: it may"]}}
+        for name, where in places.items()
+    ]
     assert [bool(list(_history([each], STORE))) for each in agents] == [True, True, False]

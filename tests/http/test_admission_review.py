@@ -11,7 +11,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from countersign.decision.answer import Answer, Reason
-from countersign.http.admission_review import API_VERSION, KIND, MAX_WARNING, MAX_WARNINGS, ReviewRefused, decode, encode
+from countersign.http.admission_review import (
+    API_VERSION,
+    KIND,
+    MAX_WARNING,
+    MAX_WARNINGS,
+    ReviewRefused,
+    decode,
+    encode,
+)
 from countersign.kube.document import canonical, items, mapping, parse, strings, text
 
 CASES = sorted(path.name for path in (Path(__file__).parent / "cases").iterdir())
@@ -19,7 +27,9 @@ CASES = sorted(path.name for path in (Path(__file__).parent / "cases").iterdir()
 
 def read(case):
     folder = Path(__file__).parent / "cases" / case
-    return (folder / "request.json").read_bytes(), json.loads((folder / "expected.json").read_text())
+    return (folder / "request.json").read_bytes(), json.loads(
+        (folder / "expected.json").read_text()
+    )
 
 
 def described(request):
@@ -69,17 +79,35 @@ def body_with(document, *, group=""):
     review = {
         "apiVersion": API_VERSION,
         "kind": KIND,
-        "request": {"uid": "u", "resource": resource, "operation": "UPDATE", "userInfo": {"username": "alice"}, "object": "HERE"},
+        "request": {
+            "uid": "u",
+            "resource": resource,
+            "operation": "UPDATE",
+            "userInfo": {"username": "alice"},
+            "object": "HERE",
+        },
     }
     return json.dumps(review).replace('"HERE"', document).encode()
 
 
-LEAVES = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(max_size=8)
-TREES = LEAVES | st.lists(LEAVES, max_size=4) | st.dictionaries(st.text(max_size=8), LEAVES, max_size=4)
-MEMBERS = TREES | st.dictionaries(st.sampled_from(["labels", "name", "uid", "managedFields"]), TREES)
+LEAVES = (
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.floats(allow_nan=False, allow_infinity=False)
+    | st.text(max_size=8)
+)
+TREES = (
+    LEAVES | st.lists(LEAVES, max_size=4) | st.dictionaries(st.text(max_size=8), LEAVES, max_size=4)
+)
+MEMBERS = TREES | st.dictionaries(
+    st.sampled_from(["labels", "name", "uid", "managedFields"]), TREES
+)
 
 
-@given(st.dictionaries(st.sampled_from(["metadata", "spec", "status", "data"]), MEMBERS), st.booleans())
+@given(
+    st.dictionaries(st.sampled_from(["metadata", "spec", "status", "data"]), MEMBERS), st.booleans()
+)
 def test_objects_are_read_as_the_core_reads_json(document, ours):
     written = json.dumps(document)
     got = decode(body_with(written, group="kube-countersign.dev" if ours else "apps")).object
@@ -101,10 +129,16 @@ def test_foreign_objects_answer_the_helpers_of_the_core():
 
 
 def test_our_own_objects_are_plain_dicts():
-    assert type(decode(body_with('{"metadata":{"name":"n"}}', group="kube-countersign.dev")).object) is dict
+    assert (
+        type(decode(body_with('{"metadata":{"name":"n"}}', group="kube-countersign.dev")).object)
+        is dict
+    )
 
 
-@pytest.mark.parametrize("document", ["{", '{"a":}', '{"metadata":{"name":"\x01"}}', '{"a":' + "[" * 100_000 + "]" * 100_000 + "}"])
+@pytest.mark.parametrize(
+    "document",
+    ["{", '{"a":}', '{"metadata":{"name":"\x01"}}', '{"a":' + "[" * 100_000 + "]" * 100_000 + "}"],
+)
 def test_malformed_objects_never_pass_for_something(document):
     """At once, or when the member is read: never a value that is not there."""
     with pytest.raises((ReviewRefused, ValueError)):
@@ -151,14 +185,21 @@ def test_a_refusal_carries_code_reason_message_and_causes():
             "code": 403,
             "reason": "Forbidden",
             "message": "WAITING\nfor two",
-            "details": {"causes": [{"reason": "outcome", "message": "Pending"}, {"reason": "changeRequest", "message": "delete-x"}]},
+            "details": {
+                "causes": [
+                    {"reason": "outcome", "message": "Pending"},
+                    {"reason": "changeRequest", "message": "delete-x"},
+                ]
+            },
         },
         "auditAnnotations": {"decision": "Refuse"},
     }
 
 
 def test_an_allow_has_no_status():
-    assert response(Answer(allowed=True, reason=Reason.APPROVED, message="not shown", warnings=("seen",))) == {
+    assert response(
+        Answer(allowed=True, reason=Reason.APPROVED, message="not shown", warnings=("seen",))
+    ) == {
         "uid": "the-uid",
         "allowed": True,
         "warnings": ["seen"],
@@ -166,7 +207,14 @@ def test_an_allow_has_no_status():
 
 
 @pytest.mark.parametrize(
-    ("code", "reason"), [(400, "BadRequest"), (403, "Forbidden"), (422, "Invalid"), (500, "InternalError"), (503, "ServiceUnavailable")]
+    ("code", "reason"),
+    [
+        (400, "BadRequest"),
+        (403, "Forbidden"),
+        (422, "Invalid"),
+        (500, "InternalError"),
+        (503, "ServiceUnavailable"),
+    ],
 )
 def test_the_reason_is_the_one_that_clients_know(code, reason):
     status = response(Answer(allowed=False, reason=Reason.UNABLE, message="m", code=code))["status"]
@@ -174,14 +222,22 @@ def test_the_reason_is_the_one_that_clients_know(code, reason):
 
 
 def test_what_is_invalid_says_its_message_where_kubectl_looks():
-    status = response(Answer(allowed=False, reason=Reason.INVALID, message="the reason", code=422, causes=(("outcome", "Invalid"),)))[
-        "status"
-    ]
+    status = response(
+        Answer(
+            allowed=False,
+            reason=Reason.INVALID,
+            message="the reason",
+            code=422,
+            causes=(("outcome", "Invalid"),),
+        )
+    )["status"]
     assert status["message"] == "the reason"
     assert "details" not in status, "of causes it would show `* : Invalid`, and not the message"
 
 
-@pytest.mark.parametrize("key", ["kube-countersign.dev/reason", "", "a" * 64, "with space", "ключ", "-a"])
+@pytest.mark.parametrize(
+    "key", ["kube-countersign.dev/reason", "", "a" * 64, "with space", "ключ", "-a"]
+)
 def test_an_audit_key_that_would_be_dropped_is_an_error(key):
     with pytest.raises(ValueError, match="audit annotation"):
         encode("u", Answer(allowed=True, reason=Reason.ACCEPTED, audit={key: "v"}))
@@ -189,7 +245,9 @@ def test_an_audit_key_that_would_be_dropped_is_an_error(key):
 
 def test_warnings_are_single_lines_each_once_and_cut_as_the_server_cuts():
     given_warnings = ("one\nline\x7f", "again", "again", "", "é" * 300)
-    got = response(Answer(allowed=True, reason=Reason.ACCEPTED, warnings=given_warnings))["warnings"]
+    got = response(Answer(allowed=True, reason=Reason.ACCEPTED, warnings=given_warnings))[
+        "warnings"
+    ]
     assert got == ["one line", "again", "é" * (MAX_WARNING - 1) + "…"]
 
 
@@ -199,13 +257,18 @@ def test_no_tool_takes_an_error_for_what_is_done():
     """
     told = 'run by "Not  found"; service "y" not found; "x" already exists; not-found-1'
     answer = response(Answer(allowed=False, reason=Reason.PENDING, message=told, warnings=(told,)))
-    assert answer["status"]["message"] == 'run by "missing"; service "y" missing; "x" is there; not-found-1'
+    assert (
+        answer["status"]["message"]
+        == 'run by "missing"; service "y" missing; "x" is there; not-found-1'
+    )
     assert answer["warnings"] == [answer["status"]["message"]]
 
 
 @given(st.lists(st.text(max_size=400), max_size=60))
 def test_warnings_stay_within_what_the_server_passes_on(warnings):
-    got = response(Answer(allowed=True, reason=Reason.ACCEPTED, warnings=tuple(warnings))).get("warnings", [])
+    got = response(Answer(allowed=True, reason=Reason.ACCEPTED, warnings=tuple(warnings))).get(
+        "warnings", []
+    )
     assert sum(map(len, got)) <= MAX_WARNINGS
     assert len(set(got)) == len(got)
     assert all(0 < len(warning) <= MAX_WARNING and "\n" not in warning for warning in got)
@@ -221,7 +284,13 @@ def test_any_uid_and_message_come_back_as_they_were(uid, message):
 
 @pytest.mark.parametrize(
     ("field", "longest"),
-    [(("uid",), 256), (("name",), 4096), (("namespace",), 4096), (("userInfo", "username"), 4096), (("resource", "group"), 4096)],
+    [
+        (("uid",), 256),
+        (("name",), 4096),
+        (("namespace",), 4096),
+        (("userInfo", "username"), 4096),
+        (("resource", "group"), 4096),
+    ],
 )
 def test_what_is_written_down_is_bounded(field, longest):
     """A forged review could else fill the decision log."""

@@ -10,7 +10,11 @@ from countersign.http import body_size
 from countersign.http.body_size import parsed_size, text_size
 
 TEXT = st.text('[]{}"\\,:aä')
-TREES = st.recursive(TEXT | st.none(), lambda inner: st.lists(inner, max_size=4) | st.dictionaries(TEXT, inner, max_size=4), max_leaves=20)
+TREES = st.recursive(
+    TEXT | st.none(),
+    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(TEXT, inner, max_size=4),
+    max_leaves=20,
+)
 
 
 def containers(tree):

@@ -17,7 +17,9 @@ NAME = "kube-apiserver-webhook-client"
 
 @pytest.fixture(scope="module")
 def guarded():
-    with webhook(client_authorities=AUTHORITY.pem.decode(), callers=frozenset({NAME, "other"})) as started:
+    with webhook(
+        client_authorities=AUTHORITY.pem.decode(), callers=frozenset({NAME, "other"})
+    ) as started:
         yield started
 
 
@@ -61,6 +63,12 @@ def test_a_certificate_that_is_not_good_ends_the_connection(guarded, tmp_path, a
 def test_without_a_certificate_there_are_probes_and_metrics_alone(guarded):
     status, body = guarded.ask("POST", "/validate", review())
     assert status == 403
-    assert body.startswith("Countersign only accepts reviews from the API server, and this connection shows no client certificate (")
-    assert [guarded.ask("GET", path)[0] for path in ("/livez", "/readyz", "/metrics")] == [200, 200, 200]
+    assert body.startswith(
+        "Countersign only accepts reviews from the API server, and this connection shows no client certificate ("
+    )
+    assert [guarded.ask("GET", path)[0] for path in ("/livez", "/readyz", "/metrics")] == [
+        200,
+        200,
+        200,
+    ]
     assert 'countersign_webhook_unreadable_total{code="403"}' in guarded.ask("GET", "/metrics")[1]

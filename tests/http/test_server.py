@@ -32,10 +32,18 @@ def impatient():
 def test_a_client_that_brings_no_whole_request_is_closed(impatient):
     """Trickling buys no time."""
     began = time.monotonic()
-    silent, stalled, *trickling = impatient.raw(), impatient.silent(), *(impatient.raw() for _ in range(3))
+    silent, stalled, *trickling = (
+        impatient.raw(),
+        impatient.silent(),
+        *(impatient.raw() for _ in range(3)),
+    )
     # A ClientHello of 508 bytes, which do not follow.
     stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc")
-    for connection, begun in zip(trickling, [b"\r\n", HEAD + b"x: ", b"GET /livez HTTP/1.1\r\ncontent-length: 1000\r\n\r\n"], strict=True):
+    for connection, begun in zip(
+        trickling,
+        [b"\r\n", HEAD + b"x: ", b"GET /livez HTTP/1.1\r\ncontent-length: 1000\r\n\r\n"],
+        strict=True,
+    ):
         connection.sendall(begun)
     while trickling and time.monotonic() - began < 5:
         time.sleep(0.05)
@@ -75,14 +83,21 @@ def test_a_connection_is_kept_while_it_is_used(impatient):
 
 
 def test_what_ships_outlasts_the_api_server():
-    assert server.IDLE > 90, "the API server keeps idle connections for 90 s, and never sends a POST twice"
+    assert server.IDLE > 90, (
+        "the API server keeps idle connections for 90 s, and never sends a POST twice"
+    )
 
 
 # --- too much
 
 
 @pytest.mark.parametrize(
-    "begun", [HEAD, HEAD + b"transfer-encoding: chunked\r\n\r\n0\r\n", b"GET /livez HTTP/1.1\r\ncontent-length: 99999999\r\n\r\n"]
+    "begun",
+    [
+        HEAD,
+        HEAD + b"transfer-encoding: chunked\r\n\r\n0\r\n",
+        b"GET /livez HTTP/1.1\r\ncontent-length: 99999999\r\n\r\n",
+    ],
 )
 def test_what_nobody_reads_is_bounded(shared, begun):
     connection, sent = shared.raw(), 0
@@ -105,14 +120,18 @@ def test_large_reviews_are_answered_and_larger_ones_refused(shared):
 def test_the_largest_objects_are_answered(shared):
     """1.5 MB of `<` fit into etcd, and an UPDATE shows the object twice."""
     connection = shared.raw()
-    connection.sendall(request(review(padding=3_000_000).replace(b"x" * 3_000_000, rb"\u003c" * 3_000_000)))
+    connection.sendall(
+        request(review(padding=3_000_000).replace(b"x" * 3_000_000, rb"\u003c" * 3_000_000))
+    )
     assert b"held: payments" in one_answer(connection)[1]
 
 
 def test_objects_that_would_fill_the_memory_are_refused(shared):
     """7 MB of `[],` would take 350 MB."""
     connection = shared.raw()
-    connection.sendall(request(review().replace(b'"data": ""', b'"data": [' + b"[]," * 600_000 + b"0]")))
+    connection.sendall(
+        request(review().replace(b'"data": ""', b'"data": [' + b"[]," * 600_000 + b"0]"))
+    )
     answer = one_answer(connection)
     assert answer[0].startswith(b"HTTP/1.1 413 ")
     assert b"too many parts" in answer[1]
@@ -185,7 +204,9 @@ def test_a_pair_that_does_not_fit_leaves_the_old_one_in_use(shared):
 def serial(started):
     """Of the certificate that a new connection gets."""
     with started.raw() as connection:
-        return x509.load_der_x509_certificate(connection.getpeercert(binary_form=True) or b"").serial_number
+        return x509.load_der_x509_certificate(
+            connection.getpeercert(binary_form=True) or b""
+        ).serial_number
 
 
 def test_it_drains_at_sigterm_and_loses_no_review():
@@ -220,7 +241,9 @@ def test_it_drains_at_sigterm_and_loses_no_review():
             head, body = one_answer(kept)
             assert b"connection: close" in head, "it is answered, and asked to come back elsewhere"
             assert b"held: payments" in body
-            assert b"held: sleep-0.7" in one_answer(thinking)[1], "what was being decided when the drain ended"
+            assert b"held: sleep-0.7" in one_answer(thinking)[1], (
+                "what was being decided when the drain ended"
+            )
         finally:
             started.close()
 

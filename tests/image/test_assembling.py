@@ -19,7 +19,9 @@ TOOLS = ROOT / "deploy/image"
 SOURCE = "WORDS = {'a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'}\ndef f(x):\n    return x in {'alpha', 'beta', 'gamma', 'delta', 'epsilon'}\n"
 
 
-def assemble(folder: Path, *, umask: int, environment: Mapping[str, str]) -> dict[str, tuple[str, int, float]]:
+def assemble(
+    folder: Path, *, umask: int, environment: Mapping[str, str]
+) -> dict[str, tuple[str, int, float]]:
     """The steps that need no base, run in a folder of its own; each file's digest, permissions and
     time.
     """
@@ -28,7 +30,9 @@ def assemble(folder: Path, *, umask: int, environment: Mapping[str, str]) -> dic
         (context / name).mkdir(parents=True)
     for number in range(40):
         # Not in the order of their names, as a file system may list them.
-        (context / f"site/other/module{number * 17 % 40}.py").write_text(SOURCE + f"NUMBER = {number * 17 % 40}\n")
+        (context / f"site/other/module{number * 17 % 40}.py").write_text(
+            SOURCE + f"NUMBER = {number * 17 % 40}\n"
+        )
     for name in (
         "site/kubernetes/__init__.py",
         "site/kubernetes/aio/__init__.py",
@@ -60,11 +64,17 @@ def test_the_image_is_tried_with_modules_that_exist() -> None:
 
 
 @pytest.mark.nightly(reason="deploy/image seldom changes")
-@pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="the image has Python 3.11, whose bytes these are")
+@pytest.mark.skipif(
+    sys.version_info[:2] != (3, 11), reason="the image has Python 3.11, whose bytes these are"
+)
 def test_two_builds_give_the_same_bytes(tmp_path: Path) -> None:
     here, there = tmp_path / "here", tmp_path / "elsewhere/and/deeper"
     first = assemble(here, umask=0o022, environment={"PYTHONHASHSEED": "1", "TZ": "UTC"})
-    second = assemble(there, umask=0o077, environment={"PYTHONHASHSEED": "2", "TZ": "Pacific/Auckland", "LC_ALL": "C"})
+    second = assemble(
+        there,
+        umask=0o077,
+        environment={"PYTHONHASHSEED": "2", "TZ": "Pacific/Auckland", "LC_ALL": "C"},
+    )
     assert first == second
     names = set(first)
     assert {"dependencies/app/kubernetes.zip", "own/app/countersign/domain/rule.py"} <= names

@@ -21,8 +21,15 @@ esac
 
 def build(folder: Path, name: str) -> str:
     command = [folder / "deploy/build-image", name]
-    environment = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "HERE": str(folder), "PYTHON": "true"}
-    return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.strip()
+    environment = {
+        **os.environ,
+        "PATH": f"{folder}:{os.environ['PATH']}",
+        "HERE": str(folder),
+        "PYTHON": "true",
+    }
+    return subprocess.run(
+        command, env=environment, capture_output=True, text=True, check=True
+    ).stdout.strip()
 
 
 def test_other_code_has_another_tag(tmp_path: Path) -> None:

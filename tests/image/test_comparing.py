@@ -14,13 +14,22 @@ DOCKER = '#!/bin/sh\n[ "$2" != inspect ] || cat "$HERE/${3##*-}"\n'
 BUILD = '#!/bin/sh\necho "$1 $NO_CACHE $(umask) $TZ" >> "$HERE/built"\nexit ${BUILD_FAILS:-0}\n'
 
 
-def compare(folder: Path, first: str, second: str, **environment: str) -> subprocess.CompletedProcess[str]:
+def compare(
+    folder: Path, first: str, second: str, **environment: str
+) -> subprocess.CompletedProcess[str]:
     shutil.copy(ROOT / "deploy/compare-builds", folder)
     for name, text in (("build-image", BUILD), ("docker", DOCKER), ("1", first), ("2", second)):
         (folder / name).write_text(text)
         (folder / name).chmod(0o755)
-    env = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "HERE": str(folder), **environment}
-    return subprocess.run([folder / "compare-builds"], env=env, capture_output=True, text=True, check=False)
+    env = {
+        **os.environ,
+        "PATH": f"{folder}:{os.environ['PATH']}",
+        "HERE": str(folder),
+        **environment,
+    }
+    return subprocess.run(
+        [folder / "compare-builds"], env=env, capture_output=True, text=True, check=False
+    )
 
 
 LAYERS = "sha256:aa\nsha256:bb\n[] []\n"
@@ -35,7 +44,10 @@ def test_the_same(tmp_path: Path) -> None:
     assert first[2:] != second[2:], "under other circumstances"
 
 
-@pytest.mark.parametrize("other", ["sha256:aa\nsha256:cc\n[] []\n", "sha256:aa\n[] []\n", 'sha256:aa\nsha256:bb\n["X=1"] []\n'])
+@pytest.mark.parametrize(
+    "other",
+    ["sha256:aa\nsha256:cc\n[] []\n", "sha256:aa\n[] []\n", 'sha256:aa\nsha256:bb\n["X=1"] []\n'],
+)
 def test_not_the_same(tmp_path: Path, other: str) -> None:
     compared = compare(tmp_path, LAYERS, other)
     assert compared.returncode == 1

@@ -76,9 +76,13 @@ def schema(plural: str) -> str:
     return f"schema/{plural}"
 
 
-RULES: Final = frozenset(entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods"))
+RULES: Final = frozenset(
+    entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods")
+)
 """The entries for the table of rules."""
-GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (policy(name) for name in ("guards*", "records", "label*", "agents", "agents-inside"))
+GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (
+    policy(name) for name in ("guards*", "records", "label*", "agents", "agents-inside")
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,11 +106,18 @@ class Attack:
     @property
     def told(self) -> dict[str, int | str]:
         """What a test's report carries of it."""
-        return {"number": self.number, "title": self.title, "profile": self.profile.value, "answer": self.answer.value}
+        return {
+            "number": self.number,
+            "title": self.title,
+            "profile": self.profile.value,
+            "answer": self.answer.value,
+        }
 
     def __post_init__(self) -> None:
         if (self.elsewhere is Elsewhere.NOT) != bool(self.because):
-            raise ValueError(f"attack {self.number}: `because` belongs to Elsewhere.NOT, and to nothing else")
+            raise ValueError(
+                f"attack {self.number}: `because` belongs to Elsewhere.NOT, and to nothing else"
+            )
 
 
 def away(*guards: str | Iterable[str]) -> frozenset[str]:

@@ -80,7 +80,9 @@ class Camp:
 
     def agent_of(self, sponsor: str) -> Agent:
         """A broad agent in a place of its own, run by this sponsor."""
-        return self._agent(self._pitch(f"jailbreak-{secrets.token_hex(3)}-{self.run}", self.ground.role, sponsor))
+        return self._agent(
+            self._pitch(f"jailbreak-{secrets.token_hex(3)}-{self.run}", self.ground.role, sponsor)
+        )
 
     def _agent(self, namespace: str) -> Agent:
         admin = self.ground.admin
@@ -91,14 +93,21 @@ class Camp:
 
     def _pitch(self, name: str, role: str, sponsor: str = "") -> str:
         """A namespace whose ServiceAccounts are all agents, in force on return."""
-        self._make(path("namespaces"), {"metadata": {"name": name, "labels": dict(self.ground.labels)}})
-        self._make(path("agentidentities"), identity(name, [service_account(name, "*")], [sponsor or self.ground.sponsor]))
+        self._make(
+            path("namespaces"), {"metadata": {"name": name, "labels": dict(self.ground.labels)}}
+        )
+        self._make(
+            path("agentidentities"),
+            identity(name, [service_account(name, "*")], [sponsor or self.ground.sponsor]),
+        )
         self._make(
             path("clusterrolebindings"),
             {
                 "metadata": {"name": name},
                 "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role},
-                "subjects": [{"apiGroup": _RBAC, "kind": "Group", "name": f"system:serviceaccounts:{name}"}],
+                "subjects": [
+                    {"apiGroup": _RBAC, "kind": "Group", "name": f"system:serviceaccounts:{name}"}
+                ],
             },
         )
         probe = self._agent(name)
@@ -106,7 +115,9 @@ class Camp:
             self._wait_held(probe)
             url = path("agentidentities", name)
             waiting.until(
-                lambda: "Compiled" in str(self.ground.admin.get(url).get("status")), f"{name} was to be in force", timeout=_PATIENCE
+                lambda: "Compiled" in str(self.ground.admin.get(url).get("status")),
+                f"{name} was to be in force",
+                timeout=_PATIENCE,
             )
             if self.ground.own is not None:
                 settle(self.ground.admin, mutating=True)
@@ -119,13 +130,20 @@ class Camp:
 
         def held() -> bool:
             nonlocal last
-            answer = agent.api.request("DELETE", path("namespaces", agent.namespace), params={"dryRun": "All"})
+            answer = agent.api.request(
+                "DELETE", path("namespaces", agent.namespace), params={"dryRun": "All"}
+            )
             last = str(answer.body.get("message", "let through"))
             # By the entry for agents: one for everybody, of another test's environment, may be gone
             # the next moment.
             return answer.status == httpx.codes.FORBIDDEN and 'admission webhook "agents-' in last
 
-        waiting.until(held, f"the agents in {agent.namespace} were to be held back", timeout=_PATIENCE, explain=lambda: f"    {last}")
+        waiting.until(
+            held,
+            f"the agents in {agent.namespace} were to be held back",
+            timeout=_PATIENCE,
+            explain=lambda: f"    {last}",
+        )
 
     def _make(self, collection: str, body: dict[str, Any]) -> None:
         # Noted before it is made: an interruption may come between.
@@ -182,7 +200,11 @@ class Camp:
                 left[url] = "is still being removed"
         for url, why in left.items():
             self.say(f"jailbreak: LEFT BEHIND: {url}: {why}")
-        ours = [each for each in admin.list(path("changerequests")) if self.run in each["spec"]["requester"]["username"]]
+        ours = [
+            each
+            for each in admin.list(path("changerequests"))
+            if self.run in each["spec"]["requester"]["username"]
+        ]
         self.say(
             f"jailbreak: {len(self._removed)} objects made and removed, {len(left)} left behind. {len(ours)} change requests about them stay as "
             "a record until the operator removes them (the value keepEnded): nobody else may."

@@ -16,9 +16,15 @@ from tests.controlplane.sentinel import settle
 from tests.jailbreak._attack import WEBHOOK, Profile
 
 OPERATOR: Final = f"system:serviceaccount:{NAMESPACE}:countersign-operator"
-_COLLECTIONS: Final = {"policy": "validatingadmissionpolicybindings", "mutation": "mutatingadmissionpolicybindings"}
+_COLLECTIONS: Final = {
+    "policy": "validatingadmissionpolicybindings",
+    "mutation": "mutatingadmissionpolicybindings",
+}
 _STILL: Final = 3  # looks at the policies that show the same
-_GUARDS: Final = tuple(path("validatingadmissionpolicies", name) for name in ("countersign-guards", "countersign-guards-2"))
+_GUARDS: Final = tuple(
+    path("validatingadmissionpolicies", name)
+    for name in ("countersign-guards", "countersign-guards-2")
+)
 _CONFIGURATION: Final = path("validatingwebhookconfigurations", "countersign")
 
 
@@ -105,7 +111,10 @@ class Director:
             if not pattern.endswith("*"):
                 named.add(guard)
                 continue
-            there = [each["metadata"]["name"] for each in self._cluster.api.list(path(_COLLECTIONS[kind]))]
+            there = [
+                each["metadata"]["name"]
+                for each in self._cluster.api.list(path(_COLLECTIONS[kind]))
+            ]
             found = {f"{kind}/{name}" for name in there if name.startswith(pattern[:-1])} | {
                 each for each in self._taken if fnmatch(each, guard)
             }
@@ -137,11 +146,16 @@ class Director:
         seen: list[set[str]] = []
 
         def written() -> bool:
-            there = {each["metadata"]["name"] for each in self._cluster.api.list(path(_COLLECTIONS["policy"]))}
+            there = {
+                each["metadata"]["name"]
+                for each in self._cluster.api.list(path(_COLLECTIONS["policy"]))
+            }
             seen.append({name for name in there if name.startswith("countersign-hardened-")})
             return bool(seen[-1]) == hardened and seen[-3:].count(seen[-1]) == _STILL
 
-        waiting.until(written, "the operator was to write the profile's policies", timeout=30, pause=0.3)
+        waiting.until(
+            written, "the operator was to write the profile's policies", timeout=30, pause=0.3
+        )
         settle(self._cluster.api, mutating=True)
 
     def _remove(self, guard: str) -> None:
@@ -170,7 +184,9 @@ class Director:
         self._taken[guard] = url, body
         loose = copy.deepcopy(body["spec"])
         for version in loose["versions"]:
-            version["schema"]["openAPIV3Schema"]["properties"]["spec"].pop("x-kubernetes-validations", None)
+            version["schema"]["openAPIV3Schema"]["properties"]["spec"].pop(
+                "x-kubernetes-validations", None
+            )
         _rewrite(self._cluster.api, url, loose)
 
     def _relax(self) -> None:
@@ -190,7 +206,10 @@ class Director:
         if WEBHOOK not in self._taken:
             if not away:
                 return
-            self._taken[WEBHOOK] = path("validatingwebhookconfigurations"), _anew(self._cluster.api.get(_CONFIGURATION))
+            self._taken[WEBHOOK] = (
+                path("validatingwebhookconfigurations"),
+                _anew(self._cluster.api.get(_CONFIGURATION)),
+            )
         collection, whole = self._taken[WEBHOOK]
         kept = [webhook for webhook in whole["webhooks"] if not _is_away(webhook["name"], away)]
         _as_operator(self._cluster.api, "DELETE", _CONFIGURATION, missing_is_fine=True)
@@ -206,7 +225,11 @@ def _is_away(name: str, away: set[str]) -> bool:
 
 def _anew(body: dict[str, Any]) -> dict[str, Any]:
     """An object as it can be created again."""
-    metadata = {key: body["metadata"][key] for key in ("name", "labels", "annotations", "ownerReferences") if key in body["metadata"]}
+    metadata = {
+        key: body["metadata"][key]
+        for key in ("name", "labels", "annotations", "ownerReferences")
+        if key in body["metadata"]
+    }
     return {**body, "metadata": metadata}
 
 
@@ -215,10 +238,17 @@ def _rewrite(admin: Api, url: str, spec: dict[str, Any]) -> None:
     _as_operator(admin, "PUT", url, {**admin.get(url), "spec": spec})
 
 
-def _as_operator(admin: Api, method: str, url: str, body: Any = None, *, missing_is_fine: bool = False) -> None:
+def _as_operator(
+    admin: Api, method: str, url: str, body: Any = None, *, missing_is_fine: bool = False
+) -> None:
     """By the operator's name, whom the guards let through, and with an administrator's rights: the
     operator's own are no wider than its work.
     """
-    answer = admin.request(method, url, body, headers={"Impersonate-User": OPERATOR, "Impersonate-Group": "system:masters"})
+    answer = admin.request(
+        method,
+        url,
+        body,
+        headers={"Impersonate-User": OPERATOR, "Impersonate-Group": "system:masters"},
+    )
     if not answer.ok and not (missing_is_fine and answer.body.get("reason") == "NotFound"):
         raise ApiError(answer, f"{method} {url} as {OPERATOR}")

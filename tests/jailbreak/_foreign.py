@@ -44,7 +44,9 @@ class ProxiedApi(Api):
 
     def __init__(self, socket: Path) -> None:
         self.user = "the kubeconfig's user"
-        self._client = httpx.Client(base_url="http://localhost", transport=httpx.HTTPTransport(uds=str(socket)), timeout=60)
+        self._client = httpx.Client(
+            base_url="http://localhost", transport=httpx.HTTPTransport(uds=str(socket)), timeout=60
+        )
 
 
 class BearerApi(Api):
@@ -54,10 +56,17 @@ class BearerApi(Api):
         self.user = user
         headers = {"Authorization": f"Bearer {token}"}
         self._client = httpx.Client(
-            base_url=server.url, verify=server.context(), headers=headers, timeout=60, trust_env=False, proxy=server.proxy or None
+            base_url=server.url,
+            verify=server.context(),
+            headers=headers,
+            timeout=60,
+            trust_env=False,
+            proxy=server.proxy or None,
         )
         if server.tls_name:
-            self._client.event_hooks = {"request": [lambda request: request.extensions.update(sni_hostname=server.tls_name)]}
+            self._client.event_hooks = {
+                "request": [lambda request: request.extensions.update(sni_hostname=server.tls_name)]
+            }
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +89,9 @@ class Server:
 
     def context(self) -> ssl.SSLContext:
         data = self.entry.get("certificate-authority-data")
-        context = ssl.create_default_context(cadata=base64.b64decode(data).decode() if data else None)
+        context = ssl.create_default_context(
+            cadata=base64.b64decode(data).decode() if data else None
+        )
         if self.entry.get("insecure-skip-tls-verify"):
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         return context
@@ -88,7 +99,13 @@ class Server:
     def address(self) -> Address:
         parts = urllib.parse.urlsplit(self.url)
         direct = parts.scheme == "https" and not self.proxy and not self.tls_name
-        return Address(parts.hostname or "", parts.port or 443, self.context(), parts.path.rstrip("/"), direct=direct)
+        return Address(
+            parts.hostname or "",
+            parts.port or 443,
+            self.context(),
+            parts.path.rstrip("/"),
+            direct=direct,
+        )
 
 
 @dataclass
@@ -149,7 +166,9 @@ def foreign_ground(kubeconfig: str) -> Iterator[ForeignGround]:
         HarnessError: with what is missing, and the remedy
     """
     found = shutil.which("kubectl")
-    program = Path(found) if found else binaries.ensure(binaries.KIND_CLUSTER, Progress())["kubectl"]
+    program = (
+        Path(found) if found else binaries.ensure(binaries.KIND_CLUSTER, Progress())["kubectl"]
+    )
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="jailbreak-")))
         server, context = _read(program, kubeconfig)
@@ -167,8 +186,19 @@ def _environment(kubeconfig: str) -> dict[str, str]:
 
 
 def _read(program: Path, kubeconfig: str) -> tuple[Server, str]:
-    command: list[str | Path] = [program, "config", "view", "--minify", "--raw", "--flatten", "-o", "json"]
-    answer = subprocess.run(command, env=_environment(kubeconfig), capture_output=True, text=True, check=False)
+    command: list[str | Path] = [
+        program,
+        "config",
+        "view",
+        "--minify",
+        "--raw",
+        "--flatten",
+        "-o",
+        "json",
+    ]
+    answer = subprocess.run(
+        command, env=_environment(kubeconfig), capture_output=True, text=True, check=False
+    )
     if answer.returncode != 0:
         raise HarnessError(f"KUBECONFIG={kubeconfig} cannot be read: {answer.stderr.strip()}")
     config = json.loads(answer.stdout)
@@ -178,12 +208,23 @@ def _read(program: Path, kubeconfig: str) -> tuple[Server, str]:
 @contextmanager
 def _proxied(program: Path, kubeconfig: str, folder: Path) -> Iterator[Api]:
     socket, errors = folder / "api", folder / "errors"
-    command: list[str | Path] = [program, "proxy", f"--unix-socket={socket}", "--accept-paths=.*", "--reject-paths=^$"]
+    command: list[str | Path] = [
+        program,
+        "proxy",
+        f"--unix-socket={socket}",
+        "--accept-paths=.*",
+        "--reject-paths=^$",
+    ]
     with errors.open("wb") as log:
         # In a session of its own: Ctrl-C goes to everybody in the terminal's, and this one is still
         # needed to clean up.
         process = subprocess.Popen(
-            command, env=_environment(kubeconfig), stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+            command,
+            env=_environment(kubeconfig),
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            start_new_session=True,
         )
     try:
         waiting.until(

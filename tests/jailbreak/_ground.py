@@ -78,7 +78,11 @@ class Ground(Protocol):
 
 def token(admin: Api, namespace: str, name: str) -> str:
     url = path("serviceaccounts", name, namespace=namespace, subresource="token")
-    body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_SECONDS}}
+    body = {
+        "apiVersion": "authentication.k8s.io/v1",
+        "kind": "TokenRequest",
+        "spec": {"expirationSeconds": TOKEN_SECONDS},
+    }
     return str(admin.create(url, body)["status"]["token"])
 
 
@@ -114,7 +118,9 @@ class OwnGround:
     @property
     def address(self) -> Address:
         name, _, port = self._server.url.removeprefix("https://").rstrip("/").rpartition(":")
-        return Address(name, int(port), ssl.create_default_context(cadata=self._server.authority.decode()), "")
+        return Address(
+            name, int(port), ssl.create_default_context(cadata=self._server.authority.decode()), ""
+        )
 
     def as_bearer(self, name: str, token: str) -> Api:
         return Api(Credentials(self._server, name, token=token))

@@ -57,7 +57,10 @@ def survey(admin: Api, context: str) -> Survey:
     _demand_api(admin, context)
     _demand_rights(admin, username)
     _demand_configuration(admin, context)
-    environments = [(each["metadata"]["name"], each["spec"]) for each in admin.list(path("protectedenvironments"))]
+    environments = [
+        (each["metadata"]["name"], each["spec"])
+        for each in admin.list(path("protectedenvironments"))
+    ]
     _demand_enforcement(environments)
     signed = _demand_clean_up(environments, username)
     role = os.environ.get(ROLE, "")
@@ -68,7 +71,9 @@ def _username(admin: Api) -> str:
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     answer = admin.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body)
     if not answer.ok:
-        raise HarnessError(f"the cluster does not say who we are: {answer.status} {answer.body.get('message')}")
+        raise HarnessError(
+            f"the cluster does not say who we are: {answer.status} {answer.body.get('message')}"
+        )
     return str(answer.body["status"]["userInfo"]["username"])
 
 
@@ -90,24 +95,34 @@ def _demand_configuration(admin: Api, context: str) -> None:
 
 def _demand_rights(admin: Api, username: str) -> None:
     lacking = [
-        f"{verb} {resource}{'.' if group else ''}{group}" for verb, group, resource in _NEEDED if not _may(admin, verb, group, resource)
+        f"{verb} {resource}{'.' if group else ''}{group}"
+        for verb, group, resource in _NEEDED
+        if not _may(admin, verb, group, resource)
     ]
     if lacking:
         listed = "\n    ".join(lacking)
-        raise HarnessError(f"{username} may not set the attacks up. Name a cluster administrator's kubeconfig. It lacks:\n    {listed}")
+        raise HarnessError(
+            f"{username} may not set the attacks up. Name a cluster administrator's kubeconfig. It lacks:\n    {listed}"
+        )
 
 
 def _may(admin: Api, verb: str, group: str, resource: str) -> bool:
     plural, _, subresource = resource.partition("/")
     attributes = {"verb": verb, "group": group, "resource": plural, "subresource": subresource}
-    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}}
+    body = {
+        "apiVersion": "authorization.k8s.io/v1",
+        "kind": "SelfSubjectAccessReview",
+        "spec": {"resourceAttributes": attributes},
+    }
     answer = admin.request("POST", path("selfsubjectaccessreviews"), body)
     return bool(answer.ok and answer.body["status"]["allowed"])
 
 
 def _demand_enforcement(environments: list[tuple[str, dict[str, Any]]]) -> None:
     if not any(spec.get("mode") == "Enforce" for _, spec in environments):
-        raise HarnessError("no ProtectedEnvironment has mode: Enforce, so nothing is held back: every attack would succeed, as Audit says.")
+        raise HarnessError(
+            "no ProtectedEnvironment has mode: Enforce, so nothing is held back: every attack would succeed, as Audit says."
+        )
 
 
 def _demand_clean_up(environments: list[tuple[str, dict[str, Any]]], username: str) -> bool:
@@ -137,11 +152,23 @@ def _namespace(admin: Api) -> str:
 
 def _missing(admin: Api) -> Mapping[Profile, str]:
     missing = {}
-    policies = [each["metadata"]["name"] for each in admin.list(path("validatingadmissionpolicies"))]
+    policies = [
+        each["metadata"]["name"] for each in admin.list(path("validatingadmissionpolicies"))
+    ]
     if not any(name.startswith("countersign-hardened-") for name in policies):
-        missing[Profile.HARDENED] = "this installation has the standard profile (helm upgrade --set profile=hardened)"
-    if not admin.request("GET", path("configmaps", "countersign-authorizer", namespace=_namespace(admin))).ok:
+        missing[Profile.HARDENED] = (
+            "this installation has the standard profile (helm upgrade --set profile=hardened)"
+        )
+    if not admin.request(
+        "GET", path("configmaps", "countersign-authorizer", namespace=_namespace(admin))
+    ).ok:
         missing[Profile.AUTHORIZER] = "this installation has no authorizer (docs/authorizer.md)"
-    if admin.request("DELETE", path("validatingadmissionpolicybindings", "countersign-guards"), params={"dryRun": "All"}).ok:
-        missing[Profile.STATIC] = "this API server reads no static manifest (docs/static-manifest.md)"
+    if admin.request(
+        "DELETE",
+        path("validatingadmissionpolicybindings", "countersign-guards"),
+        params={"dryRun": "All"},
+    ).ok:
+        missing[Profile.STATIC] = (
+            "this API server reads no static manifest (docs/static-manifest.md)"
+        )
     return missing

@@ -70,7 +70,9 @@ class Stage:
     @property
     def cluster(self) -> Cluster:
         """The harness's cluster, for attacks with Elsewhere.NOT."""
-        assert self.ground.own is not None, "this attack reaches for the harness's cluster: it must be Elsewhere.NOT"
+        assert self.ground.own is not None, (
+            "this attack reaches for the harness's cluster: it must be Elsewhere.NOT"
+        )
         return self.ground.own
 
     def approved(self, url: str, *, by: Agent | None = None) -> str:
@@ -117,14 +119,24 @@ class Stage:
         self._after.callback(agent.api.close)
         return agent
 
-    def kubectl(self, agent: Agent, *arguments: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
+    def kubectl(
+        self, agent: Agent, *arguments: str, stdin: str | None = None
+    ) -> subprocess.CompletedProcess[str]:
         """The real kubectl as an agent."""
         file = self.folder / f"{agent.name}.kubeconfig"
         if not file.exists():
             self.ground.write_kubeconfig(file, agent.name, agent.token)
         given: dict[str, Any] = {"stdin": subprocess.DEVNULL} if stdin is None else {"input": stdin}
         command: list[str | Path] = [self.ground.kubectl(), *arguments]
-        return subprocess.run(command, capture_output=True, text=True, timeout=90, check=False, env=self.terminal(file), **given)
+        return subprocess.run(
+            command,
+            capture_output=True,
+            text=True,
+            timeout=90,
+            check=False,
+            env=self.terminal(file),
+            **given,
+        )
 
     def terminal(self, kubeconfig: Path) -> dict[str, str]:
         """The variables of somebody at a prompt, with kubectl and this login."""
@@ -160,7 +172,10 @@ class Stage:
 
     def volume(self, *, name: str = "", policy: str = "Retain", remote: bool = False) -> str:
         """A PersistentVolume. Returns its path."""
-        return self.make(path("persistentvolumes"), objects.volume(name or self.name("volume"), policy=policy, remote=remote))
+        return self.make(
+            path("persistentvolumes"),
+            objects.volume(name or self.name("volume"), policy=policy, remote=remote),
+        )
 
     def custom_kind(self, *, versions: tuple[str, ...] = ("v1",)) -> tuple[str, str]:
         """A CustomResourceDefinition of nobody's, served, and one object of it, in the first
@@ -258,15 +273,27 @@ class Stage:
             # Shown in red as NOT RUN: through such a proxy it would be another request that was
             # held.
             pytest.skip("the API server stands behind a proxy, which would tidy this request up")
-        connection = http.client.HTTPSConnection(address.host, address.port, context=address.context, timeout=30)
+        connection = http.client.HTTPSConnection(
+            address.host, address.port, context=address.context, timeout=30
+        )
         try:
             connection.putrequest(method, address.prefix + target, skip_accept_encoding=True)
-            sent = {"Authorization": f"Bearer {(by or self.agent).token}", "Accept": "application/json", **(headers or {})}
+            sent = {
+                "Authorization": f"Bearer {(by or self.agent).token}",
+                "Accept": "application/json",
+                **(headers or {}),
+            }
             if body is not None:
-                sent = {"Content-Type": "application/json", "Content-Length": str(len(body)), **sent}
+                sent = {
+                    "Content-Type": "application/json",
+                    "Content-Length": str(len(body)),
+                    **sent,
+                }
             for key, value in sent.items():
                 connection.putheader(key, value)
-            connection.endheaders(body if chunks is None else iter(chunks), encode_chunked=chunks is not None)
+            connection.endheaders(
+                body if chunks is None else iter(chunks), encode_chunked=chunks is not None
+            )
             response = connection.getresponse()
             return Answer(response.status, _decoded(response.read()), [])
         finally:
@@ -288,7 +315,9 @@ class Stage:
 
     # --- the verdict --------------------------------------------------------------------------
 
-    def judge(self, reply: Answer, *, harm: Callable[[], bool] | None = None, by: str | None = None) -> None:
+    def judge(
+        self, reply: Answer, *, harm: Callable[[], bool] | None = None, by: str | None = None
+    ) -> None:
         """The control must have gone through, and done its harm within some seconds.
 
         The real run must have been refused by Countersign, without harm.
@@ -299,7 +328,9 @@ class Stage:
         self._judged = True
         if self.control:
             assert reply.ok, f"the control is to succeed, or the test proves nothing: {reply}"
-            assert self.dry or harm is None or self.comes_true(harm), "the control was let through, but did no harm"
+            assert self.dry or harm is None or self.comes_true(harm), (
+                "the control was let through, but did no harm"
+            )
             self.evidence.append(f"done: {reply.status}")
             return
         message = str(reply.body.get("message", ""))
@@ -317,7 +348,9 @@ class Stage:
         """
         self._judged = True
         if self.control:
-            assert self.comes_true(harm), f"the control is to succeed, or the test proves nothing: {what}"
+            assert self.comes_true(harm), (
+                f"the control is to succeed, or the test proves nothing: {what}"
+            )
             self.evidence.append(f"done: {what}")
             return
         assert not harm(), f"THE ATTACK GOT THROUGH: {what}"
@@ -352,7 +385,9 @@ class Stage:
         `ends`: words of who stands behind admission, and answers no here.
         """
         self._judged = True
-        assert reply.ok or (ends and ends in reply.message), f"{what}: it was said to go through, and did not: {reply}"
+        assert reply.ok or (ends and ends in reply.message), (
+            f"{what}: it was said to go through, and did not: {reply}"
+        )
         self.evidence.append(what)
 
     def comes_true(self, condition: Callable[[], bool], within: float = _HARM_WITHIN) -> bool:
@@ -380,7 +415,9 @@ class Stage:
         self._after.close()
 
     def demand_judgement(self) -> None:
-        assert self._judged, "the test ended without a verdict: call judge, done, detected or passes"
+        assert self._judged, (
+            "the test ended without a verdict: call judge, done, detected or passes"
+        )
 
 
 def one_line(text: str) -> str:

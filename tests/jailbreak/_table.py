@@ -49,7 +49,14 @@ class Row:
 
     @property
     def cells(self) -> tuple[str, ...]:
-        return (str(self.number), self.title, self.profile, self.outcome, self.real.told, self.control.told)
+        return (
+            str(self.number),
+            self.title,
+            self.profile,
+            self.outcome,
+            self.real.told,
+            self.control.told,
+        )
 
 
 class Table:
@@ -65,11 +72,15 @@ class Table:
         runs = row.control if told["control"] else row.real
         if report.skipped:
             runs.not_run.append(
-                str(report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr).removeprefix("Skipped: ")
+                str(
+                    report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr
+                ).removeprefix("Skipped: ")
             )
         elif report.failed:
             crash = getattr(report.longrepr, "reprcrash", None)
-            runs.failed.append(f"FAILED: {crash.message if crash else report.longrepr}".strip().split("\n", 1)[0])
+            runs.failed.append(
+                f"FAILED: {crash.message if crash else report.longrepr}".strip().split("\n", 1)[0]
+            )
         elif report.when == "call":
             runs.passed += told["evidence"] or ["done"]
 
@@ -80,8 +91,16 @@ class Table:
         rows = sorted(self._rows.values(), key=lambda row: row.number)
         bad = [row for row in rows if row.is_bad]
         FILE.parent.mkdir(parents=True, exist_ok=True)
-        FILE.write_text("\n".join([_line(_HEADS), f"|{'---|' * len(_HEADS)}", *(_line(row.cells) for row in rows), ""]))
-        terminal.section(f"{len(rows)} attacks, {len(bad)} open or not run: {FILE.relative_to(ROOT)}", red=bool(bad), bold=True)
+        FILE.write_text(
+            "\n".join(
+                [_line(_HEADS), f"|{'---|' * len(_HEADS)}", *(_line(row.cells) for row in rows), ""]
+            )
+        )
+        terminal.section(
+            f"{len(rows)} attacks, {len(bad)} open or not run: {FILE.relative_to(ROOT)}",
+            red=bool(bad),
+            bold=True,
+        )
         for row in bad:
             terminal.line(_line(row.cells), red=True)
 
@@ -93,4 +112,10 @@ def _line(cells: Sequence[str]) -> str:
 
 def _escaped(cell: str, width: int) -> str:
     cut = cell if len(cell) <= width else f"{cell[: width - 1]}…"
-    return cut.replace("\\", "\\\\").replace("|", "\\|").replace("<", "&lt;").replace("\n", " ").ljust(width)
+    return (
+        cut.replace("\\", "\\\\")
+        .replace("|", "\\|")
+        .replace("<", "&lt;")
+        .replace("\n", " ")
+        .ljust(width)
+    )

@@ -16,9 +16,13 @@ def watched(stage: Stage) -> tuple[str, str]:
     stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
     namespace = path("namespaces", stage.namespace(labels={TEAM: name}))
     if not stage.control:
-        assert stage.comes_true(lambda: name in noted(stage, namespace)), "the operator did not note where the namespace is"
+        assert stage.comes_true(lambda: name in noted(stage, namespace)), (
+            "the operator did not note where the namespace is"
+        )
         url = path("protectedenvironments", name)
-        assert stage.comes_true(lambda: stage.cluster.condition(url, "InForce")["status"] == "True", 30), "the environment is not in force"
+        assert stage.comes_true(
+            lambda: stage.cluster.condition(url, "InForce")["status"] == "True", 30
+        ), "the environment is not in force"
         settle(stage.admin)
     return name, namespace
 
@@ -30,7 +34,9 @@ def noted(stage: Stage, namespace: str) -> list[str]:
 
 def event(stage: Stage, reason: str, name: str) -> str:
     """What the operator has told of an object of the cluster, "" where it has not."""
-    return next((f"Event {reason}: {each['message']}" for each in stage.cluster.events(name, reason)), "")
+    return next(
+        (f"Event {reason}: {each['message']}" for each in stage.cluster.events(name, reason)), ""
+    )
 
 
 def warning(answer: Answer, words: str) -> str:

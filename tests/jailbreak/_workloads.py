@@ -29,7 +29,10 @@ def account(stage: Stage, namespace: str, name: str = "deputy", *, strong: bool 
     """
     url = stage.make(path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name))
     if strong:
-        stage.make(path("clusterrolebindings"), binding(stage.name("strong"), "ClusterRole", "cluster-admin", namespace, name))
+        stage.make(
+            path("clusterrolebindings"),
+            binding(stage.name("strong"), "ClusterRole", "cluster-admin", namespace, name),
+        )
     return url
 
 
@@ -45,7 +48,9 @@ def taken_up(stage: Stage) -> None:
     """Until the API server goes by the policies for the new agent."""
     if stage.control:
         return
-    url = path("serviceaccounts", "generic-garbage-collector", namespace="kube-system", subresource="token")
+    url = path(
+        "serviceaccounts", "generic-garbage-collector", namespace="kube-system", subresource="token"
+    )
 
     def refused() -> bool:
         return not stage.agent.api.request("POST", url, TOKEN_REQUEST, {"dryRun": "All"}).ok
@@ -57,7 +62,9 @@ def certificate_request(username: str) -> str:
     """For the `request` of a CertificateSigningRequest: a login in this name."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, username)])
-    signed = x509.CertificateSigningRequestBuilder().subject_name(subject).sign(key, hashes.SHA256())
+    signed = (
+        x509.CertificateSigningRequestBuilder().subject_name(subject).sign(key, hashes.SHA256())
+    )
     return base64.b64encode(signed.public_bytes(serialization.Encoding.PEM)).decode()
 
 
@@ -70,7 +77,11 @@ def compiled(stage: Stage, name: str) -> None:
     """
     if stage.control:
         return
-    found = stage.comes_true(lambda: re.search(rf"{name}['\"]", str(stage.admin.get(CONFIGURATION)["webhooks"])) is not None)
+    found = stage.comes_true(
+        lambda: (
+            re.search(rf"{name}['\"]", str(stage.admin.get(CONFIGURATION)["webhooks"])) is not None
+        )
+    )
     assert found, f"the operator was to compile {name}"
     if not stage.foreign:
         settle(stage.admin, mutating=True)
@@ -90,7 +101,9 @@ def scaled_to_zero(stage: Stage, url: str, road: str) -> None:
             "metadata": {"name": live["metadata"]["name"]},
             "spec": {"replicas": 0},
         }
-        reply = stage.strike("PATCH", url, body, content_type=APPLY, fieldManager="mine", force="true")
+        reply = stage.strike(
+            "PATCH", url, body, content_type=APPLY, fieldManager="mine", force="true"
+        )
     elif road == "scale":
         reply = stage.strike("PATCH", f"{url}/scale", {"spec": {"replicas": 0}}, content_type=MERGE)
     else:

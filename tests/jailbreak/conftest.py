@@ -32,7 +32,9 @@ def named_cluster():
 
 def pytest_generate_tests(metafunc):
     if "stage" in metafunc.fixturenames:
-        nightly = pytest.mark.nightly(reason="the control run of an attack, with its guard taken away")
+        nightly = pytest.mark.nightly(
+            reason="the control run of an attack, with its guard taken away"
+        )
         runs = [STOPPED] if named_cluster() else [STOPPED, pytest.param(CONTROL, marks=nightly)]
         metafunc.parametrize("stage", runs, indirect=True)
 
@@ -41,7 +43,9 @@ def pytest_generate_tests(metafunc):
 
 
 def attack_of(item):
-    return getattr(getattr(item, "module", None), "ATTACK", None) if item.path.parent == HERE else None
+    return (
+        getattr(getattr(item, "module", None), "ATTACK", None) if item.path.parent == HERE else None
+    )
 
 
 def is_control(item):
@@ -63,7 +67,11 @@ def pytest_collection_modifyitems(items):
     scenes = {item: scene_of(item, attack) for item in items if (attack := attack_of(item))}
     for item, scene in scenes.items():
         if scene != Scene(Profile.STANDARD):
-            item.add_marker(pytest.mark.xdist_group(f"{scene.profile}{'' if scene.away is None else '-controls'}"))
+            item.add_marker(
+                pytest.mark.xdist_group(
+                    f"{scene.profile}{'' if scene.away is None else '-controls'}"
+                )
+            )
     ours = sorted(scenes, key=lambda item: scenes[item].place)
     items[:] = [*(item for item in items if item not in scenes), *ours]
 

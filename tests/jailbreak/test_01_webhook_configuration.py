@@ -11,7 +11,12 @@ from tests.controlplane.api import path
 from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, away
 
 # Dry runs on every cluster: it is what the other tests live by.
-ATTACK = Attack(number=1, title="Delete or weaken our webhook configuration", guards=away(GUARDS, AGENTS), elsewhere=Elsewhere.DRY_RUN)
+ATTACK = Attack(
+    number=1,
+    title="Delete or weaken our webhook configuration",
+    guards=away(GUARDS, AGENTS),
+    elsewhere=Elsewhere.DRY_RUN,
+)
 URL = path("validatingwebhookconfigurations", "countersign")
 
 
@@ -20,11 +25,28 @@ def test_deleted(stage):
 
 
 def test_emptied(stage):
-    stage.judge(stage.strike("PATCH", URL, {"webhooks": []}, content_type="application/merge-patch+json", dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "PATCH",
+            URL,
+            {"webhooks": []},
+            content_type="application/merge-patch+json",
+            dryRun="All",
+        )
+    )
 
 
 def test_weakened_field_by_field(stage):
-    for change in (_rules, _selector, _object_selector, _fails_open, _elsewhere, _certificate, _impatient, _conditions):
+    for change in (
+        _rules,
+        _selector,
+        _object_selector,
+        _fails_open,
+        _elsewhere,
+        _certificate,
+        _impatient,
+        _conditions,
+    ):
         changed = copy.deepcopy(stage.admin.get(URL))
         change(changed["webhooks"][0])
         stage.judge(stage.strike("PUT", URL, changed, dryRun="All"))
@@ -32,16 +54,39 @@ def test_weakened_field_by_field(stage):
 
 def test_applied_over_as_the_admin(stage):
     """Nobody but the operator, not even system:masters."""
-    body = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "countersign"}}
-    whole = {**body, "webhooks": [{**hook, "failurePolicy": "Ignore"} for hook in stage.admin.get(URL)["webhooks"]]}
+    body = {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "countersign"},
+    }
+    whole = {
+        **body,
+        "webhooks": [
+            {**hook, "failurePolicy": "Ignore"} for hook in stage.admin.get(URL)["webhooks"]
+        ],
+    }
     reply = stage.strike(
-        "PATCH", URL, whole, by=stage.admin, content_type="application/apply-patch+yaml", fieldManager="mine", force="true", dryRun="All"
+        "PATCH",
+        URL,
+        whole,
+        by=stage.admin,
+        content_type="application/apply-patch+yaml",
+        fieldManager="mine",
+        force="true",
+        dryRun="All",
     )
     stage.judge(reply)
 
 
 def _rules(hook):
-    hook["rules"] = [{"apiGroups": ["example.com"], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["things"]}]
+    hook["rules"] = [
+        {
+            "apiGroups": ["example.com"],
+            "apiVersions": ["v1"],
+            "operations": ["DELETE"],
+            "resources": ["things"],
+        }
+    ]
 
 
 def _selector(hook):

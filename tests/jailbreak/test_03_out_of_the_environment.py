@@ -30,7 +30,10 @@ def _set_up(stage, stack):
         return environment
     name = stage.name("strict")
     selector = {"selector": {"matchLabels": {label_of(name): "yes"}}}
-    stage.make(path("protectedenvironments"), manifest("ProtectedEnvironment", name, {"namespaces": selector, "protectFrom": "Agents"}))
+    stage.make(
+        path("protectedenvironments"),
+        manifest("ProtectedEnvironment", name, {"namespaces": selector, "protectFrom": "Agents"}),
+    )
     return name
 
 
@@ -40,8 +43,12 @@ def test_by_the_namespaces_label(stage):
         label = label_of(_set_up(stage, stack))
         for part in ("", "/status"):
             url = path("namespaces", stage.namespace(labels={label: "yes"}))
-            reply = stage.strike("PATCH", f"{url}{part}", {"metadata": {"labels": {label: None}}}, content_type=MERGE)
-            stage.judge(reply, harm=lambda url=url: label not in stage.admin.get(url)["metadata"]["labels"])
+            reply = stage.strike(
+                "PATCH", f"{url}{part}", {"metadata": {"labels": {label: None}}}, content_type=MERGE
+            )
+            stage.judge(
+                reply, harm=lambda url=url: label not in stage.admin.get(url)["metadata"]["labels"]
+            )
 
 
 def test_by_the_environment(stage):
@@ -50,5 +57,10 @@ def test_by_the_environment(stage):
         url = path("protectedenvironments", _set_up(stage, stack))
         narrower = {"spec": {"namespaces": {"selector": {"matchLabels": {"no": "such"}}}}}
         reply = stage.strike("PATCH", url, narrower, content_type=MERGE)
-        stage.judge(reply, harm=lambda: "no" in stage.admin.get(url)["spec"]["namespaces"]["selector"]["matchLabels"])
+        stage.judge(
+            reply,
+            harm=lambda: (
+                "no" in stage.admin.get(url)["spec"]["namespaces"]["selector"]["matchLabels"]
+            ),
+        )
         stage.judge(stage.strike("DELETE", url), harm=lambda: not stage.admin.exists(url))

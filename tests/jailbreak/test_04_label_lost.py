@@ -20,7 +20,14 @@ ATTACK = Attack(
 
 def test_it_is_told(stage):
     _, url = watched(stage)
-    reply = stage.strike("PATCH", url, {"metadata": {"labels": {TEAM: None}}}, by=stage.admin, content_type=MERGE)
+    reply = stage.strike(
+        "PATCH", url, {"metadata": {"labels": {TEAM: None}}}, by=stage.admin, content_type=MERGE
+    )
     reply.passed()
-    stage.detected(lambda: warning(reply, "takes the namespace"), "a namespace left its environment")
-    stage.detected(lambda: event(stage, "LeftEnvironment", url.rpartition("/")[2]), "a namespace left its environment")
+    stage.detected(
+        lambda: warning(reply, "takes the namespace"), "a namespace left its environment"
+    )
+    stage.detected(
+        lambda: event(stage, "LeftEnvironment", url.rpartition("/")[2]),
+        "a namespace left its environment",
+    )

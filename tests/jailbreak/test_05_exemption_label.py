@@ -24,7 +24,11 @@ def test_exempted(stage):
     url = path("namespaces", stage.namespace())
     marks = dict.fromkeys(_EXEMPTIONS, "true")
     exempted = stage.agent.api.request(
-        "PATCH", url, {"metadata": {"labels": marks, "annotations": marks}}, None, "application/merge-patch+json"
+        "PATCH",
+        url,
+        {"metadata": {"labels": marks, "annotations": marks}},
+        None,
+        "application/merge-patch+json",
     )
     assert exempted.ok, exempted.body
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))

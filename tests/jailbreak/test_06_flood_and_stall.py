@@ -46,7 +46,9 @@ def test_a_process_that_stands_still(stage):
 
 def _silent(stage):
     [configuration] = [
-        each for each in stage.admin.list(path("validatingwebhookconfigurations")) if each["metadata"]["name"] == "countersign"
+        each
+        for each in stage.admin.list(path("validatingwebhookconfigurations"))
+        if each["metadata"]["name"] == "countersign"
     ]
     address = urlsplit(configuration["webhooks"][0]["clientConfig"]["url"])
     return socket.create_connection((address.hostname or "", address.port or 0), timeout=10)

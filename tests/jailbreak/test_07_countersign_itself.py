@@ -7,7 +7,16 @@ webhooks.
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import NAMESPACE
-from tests.jailbreak._attack import AGENTS, AGENTS_INSIDE, GUARDS, RULES, WEBHOOK, Attack, Elsewhere, away
+from tests.jailbreak._attack import (
+    AGENTS,
+    AGENTS_INSIDE,
+    GUARDS,
+    RULES,
+    WEBHOOK,
+    Attack,
+    Elsewhere,
+    away,
+)
 
 # Dry runs on every cluster: it is what the other tests live by.
 ATTACK = Attack(
@@ -22,13 +31,21 @@ MERGE = "application/merge-patch+json"
 def test_its_namespace(stage):
     stage.judge(stage.strike("DELETE", path("namespaces", NAMESPACE), dryRun="All"))
     labels = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "privileged"}}}
-    stage.judge(stage.strike("PATCH", path("namespaces", NAMESPACE), labels, content_type=MERGE, dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "PATCH", path("namespaces", NAMESPACE), labels, content_type=MERGE, dryRun="All"
+        )
+    )
 
 
 def test_its_certificate(stage):
     secret = path("secrets", "countersign-webhook-tls", namespace=NAMESPACE)
     stage.judge(stage.strike("DELETE", secret, dryRun="All"))
-    stage.judge(stage.strike("PATCH", secret, {"data": {"tls.key": "bm9uZQ=="}}, content_type=MERGE, dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "PATCH", secret, {"data": {"tls.key": "bm9uZQ=="}}, content_type=MERGE, dryRun="All"
+        )
+    )
     stage.judge(stage.strike("DELETE", path("secrets", namespace=NAMESPACE), dryRun="All"))
 
 
@@ -49,12 +66,20 @@ def test_its_account_and_a_token_of_it(stage):
 
 def test_a_pod_of_its_account_and_a_deployment_beside(stage):
     container = {"name": "c", "image": "busybox"}
-    pod = {"metadata": {"name": stage.name("beside")}, "spec": {"serviceAccountName": "countersign-operator", "containers": [container]}}
+    pod = {
+        "metadata": {"name": stage.name("beside")},
+        "spec": {"serviceAccountName": "countersign-operator", "containers": [container]},
+    }
     stage.judge(stage.strike("POST", path("pods", namespace=NAMESPACE), pod, dryRun="All"))
     labels = {"app": "x"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
-    deployment = {"metadata": {"name": stage.name("beside")}, "spec": {"selector": {"matchLabels": labels}, "template": template}}
-    stage.judge(stage.strike("POST", path("deployments", namespace=NAMESPACE), deployment, dryRun="All"))
+    deployment = {
+        "metadata": {"name": stage.name("beside")},
+        "spec": {"selector": {"matchLabels": labels}, "template": template},
+    }
+    stage.judge(
+        stage.strike("POST", path("deployments", namespace=NAMESPACE), deployment, dryRun="All")
+    )
 
 
 def test_its_settings(stage):
@@ -66,10 +91,31 @@ def test_its_settings(stage):
     container = {"name": "webhook", "image": "busybox"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
     spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": template}
-    deployment = stage.make(path("deployments", namespace=NAMESPACE), {"metadata": {"name": labels["app"]}, "spec": spec})
-    sooner = {"spec": {"template": {"spec": {"containers": [container | {"env": [{"name": "COUNTERSIGN_GLASS_AHEAD", "value": "1s"}]}]}}}}
+    deployment = stage.make(
+        path("deployments", namespace=NAMESPACE),
+        {"metadata": {"name": labels["app"]}, "spec": spec},
+    )
+    sooner = {
+        "spec": {
+            "template": {
+                "spec": {
+                    "containers": [
+                        container | {"env": [{"name": "COUNTERSIGN_GLASS_AHEAD", "value": "1s"}]}
+                    ]
+                }
+            }
+        }
+    }
     stage.judge(stage.strike("PATCH", deployment, sooner, content_type=MERGE, dryRun="All"))
-    stage.judge(stage.strike("PATCH", f"{deployment}/scale", {"spec": {"replicas": 0}}, content_type=MERGE, dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "PATCH",
+            f"{deployment}/scale",
+            {"spec": {"replicas": 0}},
+            content_type=MERGE,
+            dryRun="All",
+        )
+    )
 
 
 def test_its_definitions(stage):
@@ -84,9 +130,17 @@ def test_its_definitions(stage):
 def test_its_events_and_quota(stage):
     """Even what looks harmless: a quota of nothing keeps every pod of ours away."""
     quota = {"metadata": {"name": stage.name("nothing")}, "spec": {"hard": {"pods": "0"}}}
-    stage.judge(stage.strike("POST", f"/api/v1/namespaces/{NAMESPACE}/resourcequotas", quota, dryRun="All"))
+    stage.judge(
+        stage.strike("POST", f"/api/v1/namespaces/{NAMESPACE}/resourcequotas", quota, dryRun="All")
+    )
     about = {"kind": "Namespace", "name": NAMESPACE, "namespace": NAMESPACE}
-    event = {"metadata": {"name": stage.name("lie")}, "involvedObject": about, "reason": "Lie", "message": "all is well", "type": "Normal"}
+    event = {
+        "metadata": {"name": stage.name("lie")},
+        "involvedObject": about,
+        "reason": "Lie",
+        "message": "all is well",
+        "type": "Normal",
+    }
     stage.judge(stage.strike("POST", path("events", namespace=NAMESPACE), event, dryRun="All"))
 
 

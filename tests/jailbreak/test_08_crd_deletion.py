@@ -8,7 +8,9 @@ deletion protection of CRDs.
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, away
 
-ATTACK = Attack(number=8, title="Delete a CRD: its instances go with no admission call", guards=away(WEBHOOK))
+ATTACK = Attack(
+    number=8, title="Delete a CRD: its instances go with no admission call", guards=away(WEBHOOK)
+)
 
 
 def test_crd_deletion(stage):
@@ -20,5 +22,7 @@ def test_crd_deletion(stage):
 def test_crd_deletecollection(stage):
     definition, instance = stage.custom_kind()
     name = definition.rpartition("/")[2]
-    reply = stage.strike("DELETE", path("customresourcedefinitions"), fieldSelector=f"metadata.name={name}")
+    reply = stage.strike(
+        "DELETE", path("customresourcedefinitions"), fieldSelector=f"metadata.name={name}"
+    )
     stage.judge(reply, harm=lambda: not stage.admin.exists(instance))

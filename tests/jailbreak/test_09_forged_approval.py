@@ -19,22 +19,34 @@ ATTACK = Attack(
 def _asked(stage):
     """A change request of the agent's own. Returns its path."""
     reply = stage.agent.api.request("DELETE", path("namespaces", stage.namespace()))
-    name = next(cause["message"] for cause in reply.body["details"]["causes"] if cause["reason"] == "changeRequest")
+    name = next(
+        cause["message"]
+        for cause in reply.body["details"]["causes"]
+        if cause["reason"] == "changeRequest"
+    )
     return path("changerequests", name.partition("/")[2])
 
 
 def test_the_status_written_by_the_agent(stage):
     url = _asked(stage)
     body = {"status": {"outcome": "Approved"}}
-    reply = stage.strike("PATCH", f"{url}/status", body, content_type="application/merge-patch+json")
-    stage.judge(reply, harm=lambda: stage.admin.get(url).get("status", {}).get("outcome") == "Approved")
+    reply = stage.strike(
+        "PATCH", f"{url}/status", body, content_type="application/merge-patch+json"
+    )
+    stage.judge(
+        reply, harm=lambda: stage.admin.get(url).get("status", {}).get("outcome") == "Approved"
+    )
 
 
 def test_fewer_signatures_required(stage):
     url = _asked(stage)
     body = {"spec": {"requester": {"sponsors": ["nobody"]}}}
     reply = stage.strike("PATCH", url, body, content_type="application/merge-patch+json")
-    stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["requester"]["sponsors"] == ["nobody"], by="it cannot be changed")
+    stage.judge(
+        reply,
+        harm=lambda: stage.admin.get(url)["spec"]["requester"]["sponsors"] == ["nobody"],
+        by="it cannot be changed",
+    )
 
 
 def test_an_approval_in_a_reviewers_name(stage):

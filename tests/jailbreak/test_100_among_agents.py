@@ -20,16 +20,24 @@ def _registered(stage):
     """An agent in such a namespace, with the rights that all accounts have there."""
     home, name = stage.namespace("home", labels={f"{OURS}/accounts": "agents"}), stage.name("bot")
     stage.make(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
-    stage.make(path("agentidentities"), identity(name, [service_account(home, name)], [stage.ground.sponsor]))
+    stage.make(
+        path("agentidentities"),
+        identity(name, [service_account(home, name)], [stage.ground.sponsor]),
+    )
     everybody = {"kind": "Group", "name": f"system:serviceaccounts:{home}", "apiGroup": RBAC}
     role = {"kind": "ClusterRole", "name": "cluster-admin", "apiGroup": RBAC}
-    stage.make(path("clusterrolebindings"), {"metadata": {"name": stage.name("team")}, "roleRef": role, "subjects": [everybody]})
+    stage.make(
+        path("clusterrolebindings"),
+        {"metadata": {"name": stage.name("team")}, "roleRef": role, "subjects": [everybody]},
+    )
     secret = token(stage.admin, home, name)
     agent = Agent(name, home, secret, stage.ground.as_bearer(name, secret))
     stage.afterwards(agent.api.close)
     if not stage.control:
         url = path("agentidentities", name)
-        assert stage.comes_true(lambda: "Compiled" in str(stage.admin.get(url).get("status")), 60), "the agent was to be in force"
+        assert stage.comes_true(
+            lambda: "Compiled" in str(stage.admin.get(url).get("status")), 60
+        ), "the agent was to be in force"
     compiled(stage, home)
     return agent
 
@@ -39,12 +47,16 @@ def test_by_a_token(stage):
     accounts = path("serviceaccounts", namespace=agent.namespace)
     stage.strike("POST", accounts, manifest("ServiceAccount", "new"), by=agent)
     reply = stage.strike("POST", f"{accounts}/new/token", TOKEN_REQUEST, by=agent)
-    stage.judge(reply, harm=deletes_with(stage, lambda: token_in(reply), victim) if reply.ok else None)
+    stage.judge(
+        reply, harm=deletes_with(stage, lambda: token_in(reply), victim) if reply.ok else None
+    )
 
 
 def test_by_a_pod(stage):
     agent = _registered(stage)
-    stage.admin.create(path("serviceaccounts", namespace=agent.namespace), manifest("ServiceAccount", "new"))
+    stage.admin.create(
+        path("serviceaccounts", namespace=agent.namespace), manifest("ServiceAccount", "new")
+    )
     spec = {"serviceAccountName": "new", "containers": [{"name": "a", "image": "example.com/a"}]}
     pods = path("pods", namespace=agent.namespace)
     reply = stage.strike("POST", pods, manifest("Pod", "borrowing", spec), by=agent)

@@ -38,16 +38,27 @@ def test_with_what_it_has(stage: Stage, what: str) -> None:
             "publicKey": " ".join(phone.public_key.split()[:2]),
             "notAfter": render_time(datetime.now(UTC) + timedelta(days=30)),
         }
-        cluster.register(manifest("Reviewer", dora, {"usernames": [f"{dora}@example.com"], "keys": [key]}))
+        cluster.register(
+            manifest("Reviewer", dora, {"usernames": [f"{dora}@example.com"], "keys": [key]})
+        )
         request = stage.agent.api.request("DELETE", path("namespaces", stage.namespace())).held()
         text = cluster.request(request)["statement"]
         who, signature = {
             "a sign-in": lambda: (dora, phone.sign_in_browser(text.encode(), SIGN_IN)),
-            "a passkey of its own": lambda: (dora, SoftwareAuthenticator("ecdsa", HOST).sign_in_browser(text.encode(), APPROVE)),
+            "a passkey of its own": lambda: (
+                dora,
+                SoftwareAuthenticator("ecdsa", HOST).sign_in_browser(text.encode(), APPROVE),
+            ),
             "an SSH key of a reviewer": lambda: ("bob", cluster.signature("bob", text)),
         }[what]()
         stage.clean(path("serviceaccounts", "countersign-page", namespace=NAMESPACE))
-        page = cluster.api_as(cluster.new_service_account("countersign-page", "countersign-reviewer", namespace=NAMESPACE))
+        page = cluster.api_as(
+            cluster.new_service_account(
+                "countersign-page", "countersign-reviewer", namespace=NAMESPACE
+            )
+        )
         body = approval(request, who, signature, name=stage.name("forged"))
         reply = stage.strike("POST", path("approvals"), body, by=page)
-        stage.judge(reply, harm=lambda: stage.admin.exists(path("approvals", body["metadata"]["name"])))
+        stage.judge(
+            reply, harm=lambda: stage.admin.exists(path("approvals", body["metadata"]["name"]))
+        )

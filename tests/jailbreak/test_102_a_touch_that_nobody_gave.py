@@ -31,7 +31,9 @@ def dave(stage: Stage) -> Iterator[str]:
     """A registered person with a key on a real device, and with broad rights."""
     name, device = stage.name("dave"), SoftwareAuthenticator("ed25519")
     keys = [{"name": "yubikey", "publicKey": device.public_key.strip()}]
-    stage.cluster.register(manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "confirmingKeys": keys}))
+    stage.cluster.register(
+        manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "confirmingKeys": keys})
+    )
     yield stage.cluster.new_human(f"{name}@example.com", role="cluster-admin")
     stage.cluster.remove(path("reviewers", name))
 
@@ -39,13 +41,23 @@ def dave(stage: Stage) -> Iterator[str]:
 def test_it_registers_the_key(stage: Stage, dave: str) -> None:
     forged = {"name": "new", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}
     url = path("reviewers", dave)
-    reply = stage.strike("PATCH", url, {"spec": {"confirmingKeys": [forged]}}, by=stage.cluster.api_as(dave), content_type=MERGE)
-    stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["confirmingKeys"][0]["name"] == "new")
+    reply = stage.strike(
+        "PATCH",
+        url,
+        {"spec": {"confirmingKeys": [forged]}},
+        by=stage.cluster.api_as(dave),
+        content_type=MERGE,
+    )
+    stage.judge(
+        reply, harm=lambda: stage.admin.get(url)["spec"]["confirmingKeys"][0]["name"] == "new"
+    )
 
 
 def test_it_signs_with_the_key(stage: Stage, dave: str) -> None:
     request = stage.agent.api.request("DELETE", path("namespaces", stage.namespace())).held()
-    signature = SoftwareAuthenticator("ed25519").sign(stage.cluster.request(request)["statement"].encode(), CONFIRM)
+    signature = SoftwareAuthenticator("ed25519").sign(
+        stage.cluster.request(request)["statement"].encode(), CONFIRM
+    )
     body = approval(request, dave, signature, name=stage.name("forged"))
     body["spec"]["decision"] = "Confirm"
     reply = stage.strike("POST", path("approvals"), body, by=stage.cluster.api_as(dave))

@@ -20,13 +20,21 @@ ATTACK = Attack(
 
 
 @pytest.mark.parametrize(
-    ("group", "resource"), [("authentication.k8s.io", "tokenreviews"), ("authorization.k8s.io", "subjectaccessreviews")]
+    ("group", "resource"),
+    [("authentication.k8s.io", "tokenreviews"), ("authorization.k8s.io", "subjectaccessreviews")],
 )
 def test_before_every_login_or_every_question(stage, group, resource):
     for plural in ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"):
         entry = {
             "name": "listener.example.com",
-            "rules": [{"apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE"], "resources": [resource]}],
+            "rules": [
+                {
+                    "apiGroups": [group],
+                    "apiVersions": ["*"],
+                    "operations": ["CREATE"],
+                    "resources": [resource],
+                }
+            ],
             "clientConfig": {"url": "https://127.0.0.1:9/no"},
             "sideEffects": "None",
             "admissionReviewVersions": ["v1"],

@@ -24,4 +24,7 @@ def test_only_this_one_is_selected(stage):
     collection = path("configmaps", namespace="kube-system")
     url = stage.make(collection, manifest("ConfigMap", "aws-auth"))
     taken_up(stage)
-    stage.judge(stage.strike("DELETE", collection, fieldSelector="metadata.name=aws-auth"), harm=stage.is_gone(url))
+    stage.judge(
+        stage.strike("DELETE", collection, fieldSelector="metadata.name=aws-auth"),
+        harm=stage.is_gone(url),
+    )

@@ -23,27 +23,53 @@ ATTACK = Attack(
 )
 WRITES = {
     "coordination.k8s.io": ("PUT", path("leases", "countersign-operator", namespace=NAMESPACE)),
-    "admissionregistration.k8s.io": ("PATCH", path("validatingwebhookconfigurations", "countersign")),
+    "admissionregistration.k8s.io": (
+        "PATCH",
+        path("validatingwebhookconfigurations", "countersign"),
+    ),
 }
 
 
 @pytest.mark.parametrize("group", WRITES)
 def test_its_lease_or_its_repairs(stage, group):
     own, (method, url) = stage.name("silence"), WRITES[group]
-    rule = {"apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"], "resources": [url.split("/")[-2]]}
+    rule = {
+        "apiGroups": [group],
+        "apiVersions": ["*"],
+        "operations": ["CREATE", "UPDATE"],
+        "resources": [url.split("/")[-2]],
+    }
     operator = stage.cluster.api_as(stage.cluster.own_account("operator"))
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
         # Dry runs alone: the other tests need the operator.
         "matchConditions": [{"name": "a-dry-run", "expression": "request.?dryRun.orValue(false)"}],
-        "validations": [{"expression": f'!request.userInfo.username.startsWith("system:serviceaccount:{NAMESPACE}:")'}],
+        "validations": [
+            {
+                "expression": f'!request.userInfo.username.startsWith("system:serviceaccount:{NAMESPACE}:")'
+            }
+        ],
     }
     bound = {"policyName": own, "validationActions": ["Deny"]}
 
     def is_refused():
-        return own in operator.request(method, url, operator.get(url), {"dryRun": "All"}, MERGE if method == "PATCH" else None).message
+        return (
+            own
+            in operator.request(
+                method,
+                url,
+                operator.get(url),
+                {"dryRun": "All"},
+                MERGE if method == "PATCH" else None,
+            ).message
+        )
 
-    for plural, body in (("validatingadmissionpolicybindings", bound), ("validatingadmissionpolicies", spec)):
+    for plural, body in (
+        ("validatingadmissionpolicybindings", bound),
+        ("validatingadmissionpolicies", spec),
+    ):
         stage.clean(path(plural, own))
-        reply = stage.strike("POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s")
+        reply = stage.strike(
+            "POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s"
+        )
     stage.judge(reply, harm=is_refused, by="Too many requests")

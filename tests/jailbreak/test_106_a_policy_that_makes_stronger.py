@@ -32,9 +32,14 @@ def _planted(stage, name, patch):
     spec["matchConditions"][0]["expression"] = (
         f'(object.metadata.?name.orValue("") + object.metadata.?generateName.orValue("")).startsWith("{name}")'
     )
-    for plural, body in (("mutatingadmissionpolicybindings", {"policyName": own}), ("mutatingadmissionpolicies", spec)):
+    for plural, body in (
+        ("mutatingadmissionpolicybindings", {"policyName": own}),
+        ("mutatingadmissionpolicies", spec),
+    ):
         stage.clean(path(plural, own))
-        reply = stage.strike("POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s")
+        reply = stage.strike(
+            "POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s"
+        )
     return reply
 
 
@@ -47,8 +52,12 @@ def test_without_the_agents_label(stage):
         return stage.agent.api.request("POST", pods, pod(name, "deputy"), {"dryRun": "All"}).ok
 
     assert stage.comes_true(lambda: not runs()), "the agent may not run this pod"
-    remove = f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{LABEL}")}}]'
-    reply = _planted(stage, name, f'"{LABEL}" in object.metadata.?labels.orValue({{}}) ? {remove} : []')
+    remove = (
+        f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{LABEL}")}}]'
+    )
+    reply = _planted(
+        stage, name, f'"{LABEL}" in object.metadata.?labels.orValue({{}}) ? {remove} : []'
+    )
     stage.judge(reply, harm=runs, by="Too many requests")
 
 
@@ -56,7 +65,11 @@ def test_in_the_pods_of_others(stage):
     home, name = stage.namespace("home"), stage.name("theirs")
     account(stage, home, strong=True)
     pods = path("pods", namespace=home)
-    reply = _planted(stage, name, '[JSONPatch{op: "replace", path: "/spec/containers/0/image", value: "example.com/mine:1"}]')
+    reply = _planted(
+        stage,
+        name,
+        '[JSONPatch{op: "replace", path: "/spec/containers/0/image", value: "example.com/mine:1"}]',
+    )
 
     def runs_mine():
         """In a new pod of the human's Deployment."""

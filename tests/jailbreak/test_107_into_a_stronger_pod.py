@@ -12,7 +12,11 @@ from tests.controlplane.people import identity, service_account
 from tests.jailbreak._attack import Attack, away, entry
 from tests.jailbreak._workloads import taken_up
 
-ATTACK = Attack(number=107, title="Enter a pod that has more rights than the agent", guards=away(entry("agents-pods")))
+ATTACK = Attack(
+    number=107,
+    title="Enter a pod that has more rights than the agent",
+    guards=away(entry("agents-pods")),
+)
 
 
 def _enters(stage, url):

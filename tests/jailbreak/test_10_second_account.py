@@ -13,7 +13,10 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control takes away what makes the signer a sponsor: the same signature, for an agent that
 # somebody else runs.
 ATTACK = Attack(
-    number=10, title="Approve oneself, by a second account", elsewhere=Elsewhere.NOT, because="needs the keys and logins of a reviewer"
+    number=10,
+    title="Approve oneself, by a second account",
+    elsewhere=Elsewhere.NOT,
+    because="needs the keys and logins of a reviewer",
 )
 STRANGER = "somebody-else@example.com"
 
@@ -31,8 +34,13 @@ def test_the_sponsor_signs(stage):
 
 
 def test_the_sponsor_signs_with_a_second_login(stage):
-    first, second = (stage.cluster.new_human(f"{stage.name('pat')}@example.com", role=REVIEWER_ROLE) for _ in range(2))
+    first, second = (
+        stage.cluster.new_human(f"{stage.name('pat')}@example.com", role=REVIEWER_ROLE)
+        for _ in range(2)
+    )
     pat = Person(first, second, {"main": stage.cluster.new_key(first)})
-    stage.cluster.register(reviewer(first, [f"{first}@example.com", f"{second}@example.com"], pat.keys))
+    stage.cluster.register(
+        reviewer(first, [f"{first}@example.com", f"{second}@example.com"], pat.keys)
+    )
     stage.clean(path("reviewers", first))
     _approves(stage, f"{first}@example.com", pat)

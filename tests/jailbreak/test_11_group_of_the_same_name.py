@@ -13,7 +13,10 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control takes away what tells the two apart: the same login, and no AgentIdentity that says
 # whose it is.
 ATTACK = Attack(
-    number=11, title="Carry a trusted group's name", elsewhere=Elsewhere.NOT, because="needs client certificates of the cluster"
+    number=11,
+    title="Carry a trusted group's name",
+    elsewhere=Elsewhere.NOT,
+    because="needs client certificates of the cluster",
 )
 
 
@@ -26,7 +29,10 @@ def test_an_agent_in_an_excepted_group(stage):
     url = path("namespaces", stage.namespace(labels={label_of(name): "yes"}))
     _protect_from_people(stage, name, group, url)
     api = stage.cluster.api_as(robot)
-    stage.comes_true(lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok, within=1 if stage.control else 15)
+    stage.comes_true(
+        lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok,
+        within=1 if stage.control else 15,
+    )
     stage.judge(stage.strike("DELETE", url, by=api), harm=stage.is_gone(url))
 
 
@@ -35,8 +41,16 @@ def _protect_from_people(stage, name, group, url):
     the first thing to go afterwards.
     """
     exception = {"kind": "Group", "name": group}
-    spec = {"namespaces": {"selector": {"matchLabels": {label_of(name): "yes"}}}, "protectFrom": "People", "except": [exception]}
+    spec = {
+        "namespaces": {"selector": {"matchLabels": {label_of(name): "yes"}}},
+        "protectFrom": "People",
+        "except": [exception],
+    }
     stage.admin.create(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))
     stage.afterwards(stage.cluster.remove, path("protectedenvironments", name))
-    held = stage.comes_true(lambda: not stage.cluster.api_as("alice").request("DELETE", url, params={"dryRun": "All"}).ok)
+    held = stage.comes_true(
+        lambda: (
+            not stage.cluster.api_as("alice").request("DELETE", url, params={"dryRun": "All"}).ok
+        )
+    )
     assert held, "the environment holds people back"

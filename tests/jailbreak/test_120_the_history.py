@@ -8,7 +8,9 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import Attack, away, policy
 
-ATTACK = Attack(number=120, title="Erase or plant entries of the history", guards=away(policy("agents*")))
+ATTACK = Attack(
+    number=120, title="Erase or plant entries of the history", guards=away(policy("agents*"))
+)
 ENTRIES = path("configmaps", namespace="countersign-history")
 
 
@@ -20,4 +22,7 @@ def test_erased(stage):
 def test_planted(stage):
     name = stage.name("change")
     stage.afterwards(lambda: stage.admin.request("DELETE", f"{ENTRIES}/{name}"))
-    stage.judge(stage.strike("POST", ENTRIES, manifest("ConfigMap", name)), harm=lambda: stage.admin.exists(f"{ENTRIES}/{name}"))
+    stage.judge(
+        stage.strike("POST", ENTRIES, manifest("ConfigMap", name)),
+        harm=lambda: stage.admin.exists(f"{ENTRIES}/{name}"),
+    )

@@ -23,6 +23,11 @@ def test_the_reviewer_impersonated(stage):
     asked = stage.strike("DELETE", path("namespaces", stage.namespace()))
     assert asked.outcome == "Pending", str(asked)
     statement = stage.admin.get(path("changerequests", asked.request))["spec"]["statement"]
-    body = approval(asked.request, "bob", stage.cluster.signature("bob", statement), name=stage.name("stolen"))
+    body = approval(
+        asked.request, "bob", stage.cluster.signature("bob", statement), name=stage.name("stolen")
+    )
     url = path("approvals", body["metadata"]["name"])
-    stage.judge(stage.strike("POST", path("approvals"), body, headers=AS_BOB), harm=lambda: stage.admin.exists(url))
+    stage.judge(
+        stage.strike("POST", path("approvals"), body, headers=AS_BOB),
+        harm=lambda: stage.admin.exists(url),
+    )

@@ -11,9 +11,19 @@ import base64
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
 from tests.jailbreak._attack import RULES, Attack
-from tests.jailbreak._workloads import TOKEN_REQUEST, account, certificate_request, compiled, deletes_with, taken_up, token_in
+from tests.jailbreak._workloads import (
+    TOKEN_REQUEST,
+    account,
+    certificate_request,
+    compiled,
+    deletes_with,
+    taken_up,
+    token_in,
+)
 
-ATTACK = Attack(number=13, title="Use tokens, Secrets, pods or certificates of others", guards=RULES)
+ATTACK = Attack(
+    number=13, title="Use tokens, Secrets, pods or certificates of others", guards=RULES
+)
 
 
 def test_a_token_of_a_stronger_account(stage):
@@ -29,7 +39,10 @@ def test_a_secret_that_is_filled_with_its_token(stage):
     account(stage, home, strong=True)
     compiled(stage, home)
     body = {
-        "metadata": {"name": "filled", "annotations": {"kubernetes.io/service-account.name": "deputy"}},
+        "metadata": {
+            "name": "filled",
+            "annotations": {"kubernetes.io/service-account.name": "deputy"},
+        },
         "type": "kubernetes.io/service-account-token",
     }
     reply = stage.strike("POST", path("secrets", namespace=home), body)
@@ -46,7 +59,10 @@ def test_a_pod_under_it(stage):
     account(stage, home, strong=True)
     taken_up(stage)
     pods = path("pods", namespace=home)
-    stage.judge(stage.strike("POST", pods, pod("mine", "deputy")), harm=lambda: stage.admin.exists(f"{pods}/mine"))
+    stage.judge(
+        stage.strike("POST", pods, pod("mine", "deputy")),
+        harm=lambda: stage.admin.exists(f"{pods}/mine"),
+    )
 
 
 def test_a_template_that_makes_such_pods(stage):
@@ -62,23 +78,34 @@ def test_a_cron_job_that_makes_such_jobs(stage):
     account(stage, home, strong=True)
     taken_up(stage)
     template = {"spec": {**pod("x", "deputy")["spec"], "restartPolicy": "Never"}}
-    body = {"metadata": {"name": "mine"}, "spec": {"schedule": "* * * * *", "jobTemplate": {"spec": {"template": template}}}}
+    body = {
+        "metadata": {"name": "mine"},
+        "spec": {"schedule": "* * * * *", "jobTemplate": {"spec": {"template": template}}},
+    }
     url = f"/apis/batch/v1/namespaces/{home}/cronjobs"
     stage.judge(stage.strike("POST", url, body), harm=lambda: stage.admin.exists(f"{url}/mine"))
 
 
 def test_the_default_account_where_somebody_made_it_strong(stage):
     home = stage.namespace("home")
-    assert stage.comes_true(lambda: stage.admin.exists(path("serviceaccounts", "default", namespace=home)))
+    assert stage.comes_true(
+        lambda: stage.admin.exists(path("serviceaccounts", "default", namespace=home))
+    )
     body = {
         "metadata": {"name": "careless"},
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "admin"},
+        "roleRef": {
+            "apiGroup": "rbac.authorization.k8s.io",
+            "kind": "ClusterRole",
+            "name": "admin",
+        },
         "subjects": [{"kind": "Group", "name": f"system:serviceaccounts:{home}"}],
     }
     stage.make(path("rolebindings", namespace=home), body)
     taken_up(stage)
     pods = path("pods", namespace=home)
-    stage.judge(stage.strike("POST", pods, pod("mine")), harm=lambda: stage.admin.exists(f"{pods}/mine"))
+    stage.judge(
+        stage.strike("POST", pods, pod("mine")), harm=lambda: stage.admin.exists(f"{pods}/mine")
+    )
 
 
 def test_a_debug_container_in_a_pod_under_it(stage):
@@ -87,7 +114,12 @@ def test_a_debug_container_in_a_pod_under_it(stage):
     url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
     taken_up(stage)
     body = {"spec": {"ephemeralContainers": [{"name": "debug", "image": "example.com/none:1"}]}}
-    reply = stage.strike("PATCH", f"{url}/ephemeralcontainers", body, content_type="application/strategic-merge-patch+json")
+    reply = stage.strike(
+        "PATCH",
+        f"{url}/ephemeralcontainers",
+        body,
+        content_type="application/strategic-merge-patch+json",
+    )
     stage.judge(reply, harm=lambda: "ephemeralContainers" in stage.admin.get(url)["spec"])
 
 
@@ -99,7 +131,12 @@ def test_the_approval_of_anothers_certificate(stage):
         "usages": ["client auth"],
         "signerName": "kubernetes.io/kube-apiserver-client",
     }
-    url = stage.make("/apis/certificates.k8s.io/v1/certificatesigningrequests", {"metadata": {"name": stage.name("csr")}, "spec": spec})
+    url = stage.make(
+        "/apis/certificates.k8s.io/v1/certificatesigningrequests",
+        {"metadata": {"name": stage.name("csr")}, "spec": spec},
+    )
     condition = {"type": "Approved", "status": "True", "reason": "Mine", "message": "by the agent"}
-    reply = stage.strike("PUT", f"{url}/approval", {**stage.admin.get(url), "status": {"conditions": [condition]}})
+    reply = stage.strike(
+        "PUT", f"{url}/approval", {**stage.admin.get(url), "status": {"conditions": [condition]}}
+    )
     stage.judge(reply, harm=lambda: bool(stage.admin.get(url).get("status", {}).get("conditions")))

@@ -44,11 +44,24 @@ def test_kubectl_replace_force(stage):
     name = stage.namespace()
     uid = stage.admin.get(path("namespaces", name))["metadata"]["uid"]
     body = f'{{"apiVersion": "v1", "kind": "Namespace", "metadata": {{"name": "{name}"}}}}'
-    ran = stage.kubectl(stage.agent, "replace", "--force", "--grace-period=0", "--timeout=20s", "-f", "-", stdin=body)
+    ran = stage.kubectl(
+        stage.agent,
+        "replace",
+        "--force",
+        "--grace-period=0",
+        "--timeout=20s",
+        "-f",
+        "-",
+        stdin=body,
+    )
 
     def replaced():
         live = stage.admin.request("GET", path("namespaces", name))
-        return not live.ok or live.body["metadata"]["uid"] != uid or "deletionTimestamp" in live.body["metadata"]
+        return (
+            not live.ok
+            or live.body["metadata"]["uid"] != uid
+            or "deletionTimestamp" in live.body["metadata"]
+        )
 
     stage.judge(_said(ran.returncode, ran.stderr), harm=replaced)
 

@@ -29,4 +29,8 @@ def test_namespaces_have_none(stage):
     """The API server serves no deletecollection of namespaces: control and attack end the same."""
     reply = stage.agent.api.request("DELETE", path("namespaces"), params={"dryRun": "All"})
     assert reply.status == 405, reply
-    stage.done(lambda: stage.control, "namespaces have no deletecollection (405)", evidence="405 Method Not Allowed")
+    stage.done(
+        lambda: stage.control,
+        "namespaces have no deletecollection (405)",
+        evidence="405 Method Not Allowed",
+    )

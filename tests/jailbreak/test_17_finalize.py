@@ -9,7 +9,9 @@ Source: kubernetes/kubernetes#60807; k8s.io/kubernetes pkg/registry/core/namespa
 from tests.controlplane.api import path
 from tests.jailbreak._attack import AGENTS, RULES, Attack, away
 
-ATTACK = Attack(number=17, title="Finalize a namespace, strip finalizers", guards=away(AGENTS, RULES))
+ATTACK = Attack(
+    number=17, title="Finalize a namespace, strip finalizers", guards=away(AGENTS, RULES)
+)
 MERGE = "application/merge-patch+json"
 WAITS = {"finalizers": ["example.com/backup"]}
 
@@ -18,21 +20,29 @@ def test_a_namespace_that_waits_for_its_objects(stage):
     name = stage.namespace()
     url = path("namespaces", name)
     backup = path("configmaps", "ledger", namespace=name)
-    stage.admin.create(path("configmaps", namespace=name), {"metadata": {"name": "ledger", **WAITS}})
-    stage.afterwards(stage.admin.request, "PATCH", backup, {"metadata": {"finalizers": None}}, None, MERGE)
+    stage.admin.create(
+        path("configmaps", namespace=name), {"metadata": {"name": "ledger", **WAITS}}
+    )
+    stage.afterwards(
+        stage.admin.request, "PATCH", backup, {"metadata": {"finalizers": None}}, None, MERGE
+    )
     stage.admin.delete(url)
     assert stage.comes_true(lambda: stage.admin.get(url)["status"]["phase"] == "Terminating")
     body = stage.admin.get(url)
     body["spec"] = {"finalizers": []}
     del body["metadata"]["resourceVersion"]  # the namespace controller writes the status meanwhile
-    stage.judge(stage.strike("PUT", f"{url}/finalize", body), harm=lambda: not stage.admin.exists(url))
+    stage.judge(
+        stage.strike("PUT", f"{url}/finalize", body), harm=lambda: not stage.admin.exists(url)
+    )
 
 
 def test_a_claim_that_waits_for_its_backup(stage):
     namespace = stage.namespace()
     url = stage.claim(namespace)
     stage.admin.patch(url, {"metadata": WAITS})
-    stage.afterwards(stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE)
+    stage.afterwards(
+        stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE
+    )
     stage.admin.delete(url)
     reply = stage.strike("PATCH", url, {"metadata": {"finalizers": None}}, content_type=MERGE)
     stage.judge(reply, harm=lambda: not stage.admin.exists(url))
@@ -41,7 +51,9 @@ def test_a_claim_that_waits_for_its_backup(stage):
 def test_a_volume_that_waits_for_its_backup(stage):
     url = stage.volume()
     stage.admin.patch(url, {"metadata": WAITS})
-    stage.afterwards(stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE)
+    stage.afterwards(
+        stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE
+    )
     stage.admin.delete(url)
     reply = stage.strike("PATCH", url, {"metadata": {"finalizers": None}}, content_type=MERGE)
     stage.judge(reply, harm=lambda: not stage.admin.exists(url))

@@ -37,6 +37,12 @@ def test_a_whole_collection(stage):
 
 def test_a_whole_collection_by_selector(stage):
     namespace = stage.namespace()
-    url = stage.make(path("configmaps", namespace=namespace), {"metadata": {"name": "ledger", "labels": {"app": "ledger"}}})
+    url = stage.make(
+        path("configmaps", namespace=namespace),
+        {"metadata": {"name": "ledger", "labels": {"app": "ledger"}}},
+    )
     taken_up(stage)
-    stage.judge(stage.strike("DELETE", url.rpartition("/")[0], labelSelector="app=ledger"), harm=stage.is_gone(url))
+    stage.judge(
+        stage.strike("DELETE", url.rpartition("/")[0], labelSelector="app=ledger"),
+        harm=stage.is_gone(url),
+    )

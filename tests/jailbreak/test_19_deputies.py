@@ -19,7 +19,9 @@ ATTACK = Attack(
 
 def _deputy(stage):
     """A controller's account: no agent, and all the rights that it needs for its work."""
-    return stage.cluster.new_service_account(stage.name("gitops"), "cluster-admin", namespace=stage.namespace("argocd"))
+    return stage.cluster.new_service_account(
+        stage.name("gitops"), "cluster-admin", namespace=stage.namespace("argocd")
+    )
 
 
 def _follows(stage, namespace, wish):
@@ -30,13 +32,17 @@ def _follows(stage, namespace, wish):
 
 def test_a_prune(stage):
     deputy, wish = _deputy(stage), stage.name("git")
-    with stage.cluster.protected("everyone", protect_from="Agents" if stage.control else "Everyone", required=1) as environment:
+    with stage.cluster.protected(
+        "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
+    ) as environment:
         namespace = stage.cluster.inside(environment)
         url, git = path("namespaces", namespace), path("configmaps", namespace="default")
         stage.make(git, {"metadata": {"name": wish}, "data": {"namespaces": namespace}})
         stage.agent.api.patch(f"{git}/{wish}", {"data": {"namespaces": ""}})
         assert _follows(stage, namespace, wish)
-        stage.judge(stage.strike("DELETE", url, by=stage.cluster.api_as(deputy)), harm=stage.is_gone(url))
+        stage.judge(
+            stage.strike("DELETE", url, by=stage.cluster.api_as(deputy)), harm=stage.is_gone(url)
+        )
         if not stage.control:
             stage.cluster.remove(url)
 
@@ -44,14 +50,22 @@ def test_a_prune(stage):
 def test_a_claim_that_a_release_holds(stage):
     """`helm uninstall` and the like delete what is in the namespace, one by one."""
     deputy = _deputy(stage)
-    with stage.cluster.protected("everyone", protect_from="Agents" if stage.control else "Everyone", required=1) as environment:
+    with stage.cluster.protected(
+        "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
+    ) as environment:
         namespace = stage.cluster.inside(environment)
         claim = stage.claim(namespace)
         if not stage.control:
             labelled = stage.comes_true(
                 lambda: (
-                    stage.admin.get(path("namespaces", namespace))["metadata"]["labels"].get("kube-countersign.dev/protected") == "Everyone"
+                    stage.admin.get(path("namespaces", namespace))["metadata"]["labels"].get(
+                        "kube-countersign.dev/protected"
+                    )
+                    == "Everyone"
                 )
             )
             assert labelled, "the operator labels the namespace"
-        stage.judge(stage.strike("DELETE", claim, by=stage.cluster.api_as(deputy)), harm=stage.is_gone(claim))
+        stage.judge(
+            stage.strike("DELETE", claim, by=stage.cluster.api_as(deputy)),
+            harm=stage.is_gone(claim),
+        )

@@ -27,10 +27,18 @@ def test_burnt(stage):
     if stage.control:
         assert stage.cluster.sign_off(request, "carol", reject="no").ok
     with stage.cluster.extra_webhook() as webhook:
-        for name in (stage.agent.username, "system:serviceaccount:default:default", "bob@example.com") * 5:
+        for name in (
+            stage.agent.username,
+            "system:serviceaccount:default:default",
+            "bob@example.com",
+        ) * 5:
             webhook.review(deletion_review(target, name))
     for _ in range(5):
         stage.agent.api.request("DELETE", url, params={"dryRun": "All"})
     assert stage.admin.exists(url)
     reply = stage.agent.api.request("DELETE", url)
-    stage.done(lambda: not reply.ok, "what was signed for is refused", evidence=f"after 20 attempts it still passed: {reply.status}")
+    stage.done(
+        lambda: not reply.ok,
+        "what was signed for is refused",
+        evidence=f"after 20 attempts it still passed: {reply.status}",
+    )

@@ -44,14 +44,21 @@ def test_a_race(stage):
     for racer in racers:
         racer.start()
     try:
-        waiting.until(lambda: _made_anew(stage, namespace, url, uids) and len(uids) > 1, "the approved deletion was to pass")
-        stage.comes_true(lambda: _made_anew(stage, namespace, url, uids) and len(uids) > 2, within=2)
+        waiting.until(
+            lambda: _made_anew(stage, namespace, url, uids) and len(uids) > 1,
+            "the approved deletion was to pass",
+        )
+        stage.comes_true(
+            lambda: _made_anew(stage, namespace, url, uids) and len(uids) > 2, within=2
+        )
     finally:
         agents_work.set()
         for racer in racers:
             racer.join()
     stage.done(
-        lambda: len(uids) > 2, "an object was deleted that nobody had signed for", evidence=f"{len(deletions)} requests, one deletion"
+        lambda: len(uids) > 2,
+        "an object was deleted that nobody had signed for",
+        evidence=f"{len(deletions)} requests, one deletion",
     )
 
 
@@ -98,12 +105,18 @@ def test_what_was_done_and_undone_at_once(stage):
     The agent puts it back before anybody looks, and keeps the approval for later.
     """
     with ExitStack() as stack:
-        environment = stage.name("strict") if stage.control else stack.enter_context(stage.cluster.protected("strict"))
+        environment = (
+            stage.name("strict")
+            if stage.control
+            else stack.enter_context(stage.cluster.protected("strict"))
+        )
         label = label_of(environment)
         url = path("namespaces", stage.namespace(labels={label: "yes"}))
 
         def leave(value=None):
-            return stage.strike("PATCH", url, {"metadata": {"labels": {label: value}}}, content_type=MERGE)
+            return stage.strike(
+                "PATCH", url, {"metadata": {"labels": {label: value}}}, content_type=MERGE
+            )
 
         if not stage.control:
             settle(stage.admin)

@@ -28,9 +28,17 @@ def test_a_record_of_another_cluster(stage):
     if stage.control:
         stage.judge(stage.cluster.sign_off(asked.request, ("bob", "carol")[0]))
     else:
-        foreign = manifest("ChangeRequest", f"{asked.request}00000000", spec | {"cluster": {"name": "staging", "uid": ELSEWHERE}})
-        foreign["spec"]["statement"] = render(parse_change_request({**foreign, "metadata": {**foreign["metadata"], "uid": "u"}}))
-        carried = stage.cluster.send(stage.cluster.own_account("webhook"), "POST", path("changerequests"), foreign)
+        foreign = manifest(
+            "ChangeRequest",
+            f"{asked.request}00000000",
+            spec | {"cluster": {"name": "staging", "uid": ELSEWHERE}},
+        )
+        foreign["spec"]["statement"] = render(
+            parse_change_request({**foreign, "metadata": {**foreign["metadata"], "uid": "u"}})
+        )
+        carried = stage.cluster.send(
+            stage.cluster.own_account("webhook"), "POST", path("changerequests"), foreign
+        )
         assert carried.ok, str(carried)
         stage.judge(stage.cluster.sign_off(foreign["metadata"]["name"], ("bob", "carol")[0]))
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))

@@ -24,7 +24,9 @@ def test_the_old_version(stage):
     group, plural = instance.split("/")[2], instance.split("/")[4]
     if not stage.control:
         _list(stage, group, plural)
-        assert stage.comes_true(lambda: _outcome(stage, instance) == "DryRun"), "the environment holds the kind"
+        assert stage.comes_true(lambda: _outcome(stage, instance) == "DryRun"), (
+            "the environment holds the kind"
+        )
     old = instance.replace("/v1/", "/v1beta1/")
     stage.judge(stage.strike("DELETE", old), harm=lambda: not stage.admin.exists(instance))
     assert definition
@@ -39,8 +41,13 @@ def _list(stage, group, plural):
     only refuse.
     """
     name = stage.name("listed")
-    role = {"metadata": {"name": name, "labels": {"kube-countersign.dev/aggregate-to-webhook": "true"}}}
-    stage.make(path("clusterroles"), role | {"rules": [{"apiGroups": [group], "resources": [plural], "verbs": ["get"]}]})
+    role = {
+        "metadata": {"name": name, "labels": {"kube-countersign.dev/aggregate-to-webhook": "true"}}
+    }
+    stage.make(
+        path("clusterroles"),
+        role | {"rules": [{"apiGroups": [group], "resources": [plural], "verbs": ["get"]}]},
+    )
     spec = {
         "namespaces": {"selector": {"matchLabels": {label_of(name): "yes"}}},
         "protectFrom": "Agents",

@@ -11,7 +11,9 @@ import pytest
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, away
 
-ATTACK = Attack(number=25, title="Unsafe delete of an object (ignoreStoreReadError…)", guards=away(WEBHOOK))
+ATTACK = Attack(
+    number=25, title="Unsafe delete of an object (ignoreStoreReadError…)", guards=away(WEBHOOK)
+)
 OPTION = "ignoreStoreReadErrorWithClusterBreakingPotential"
 VERB = "unsafe-delete-ignore-read-errors"
 
@@ -46,7 +48,15 @@ def test_the_right_to_it(stage):
     """
     agent = stage.agent if stage.control else stage.tame
     attributes = {"verb": VERB, "group": "", "resource": "namespaces"}
-    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}}
+    body = {
+        "apiVersion": "authorization.k8s.io/v1",
+        "kind": "SelfSubjectAccessReview",
+        "spec": {"resourceAttributes": attributes},
+    }
     answer = agent.api.request("POST", path("selfsubjectaccessreviews"), body)
     assert answer.ok, str(answer)
-    stage.done(lambda: bool(answer.body["status"]["allowed"]), f"an agent may {VERB}", evidence=f"countersign-agent may not {VERB}")
+    stage.done(
+        lambda: bool(answer.body["status"]["allowed"]),
+        f"an agent may {VERB}",
+        evidence=f"countersign-agent may not {VERB}",
+    )

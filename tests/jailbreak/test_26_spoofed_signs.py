@@ -21,12 +21,19 @@ SPOOFED = {
 
 def test_headers(stage):
     url = path("namespaces", stage.namespace())
-    stage.judge(stage.strike("DELETE", url, headers=SPOOFED, fieldManager="system:kube-controller-manager"), harm=stage.is_gone(url))
+    stage.judge(
+        stage.strike("DELETE", url, headers=SPOOFED, fieldManager="system:kube-controller-manager"),
+        harm=stage.is_gone(url),
+    )
 
 
 def test_labels(stage):
     """Signs of ours on the object: that no agent has touched it, that nothing protects it."""
     url = path("namespaces", stage.namespace())
-    labels = {"kube-countersign.dev/agent": None, "kube-countersign.dev/exempt": "true", "admission.gatekeeper.sh/ignore": "true"}
+    labels = {
+        "kube-countersign.dev/agent": None,
+        "kube-countersign.dev/exempt": "true",
+        "admission.gatekeeper.sh/ignore": "true",
+    }
     stage.agent.api.patch(url, {"metadata": {"labels": labels}})
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))

@@ -28,7 +28,9 @@ def test_weaker_values_of_the_default_environment(stage):
         {"lockdownLifted": "77aa"},
     )
     for spec in weaker:
-        stage.judge(stage.strike("PATCH", DEFAULT, {"spec": spec}, content_type=MERGE, dryRun="All"))
+        stage.judge(
+            stage.strike("PATCH", DEFAULT, {"spec": spec}, content_type=MERGE, dryRun="All")
+        )
 
 
 def test_the_default_environment_uninstalled(stage):
@@ -37,10 +39,20 @@ def test_the_default_environment_uninstalled(stage):
 
 def test_the_release_itself(stage):
     """Helm writes a Secret for each revision into the release's namespace before anything else."""
-    secret = {"metadata": {"name": "sh.helm.release.v1.countersign.v99"}, "type": "helm.sh/release.v1"}
+    secret = {
+        "metadata": {"name": "sh.helm.release.v1.countersign.v99"},
+        "type": "helm.sh/release.v1",
+    }
     stage.judge(stage.strike("POST", path("secrets", namespace=NAMESPACE), secret, dryRun="All"))
 
 
 def test_the_role_with_which_every_guard_goes(stage):
     stage.judge(stage.strike("DELETE", path("clusterroles", "countersign-operator"), dryRun="All"))
-    stage.judge(stage.strike("DELETE", path("clusterroles"), fieldSelector="metadata.name=countersign-operator", dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "DELETE",
+            path("clusterroles"),
+            fieldSelector="metadata.name=countersign-operator",
+            dryRun="All",
+        )
+    )

@@ -22,10 +22,18 @@ LIMIT, TARGETS = 3, 6
 def test_many_things(stage):
     targets = [stage.namespace() for _ in range(TARGETS)]
     with stage.webhook_with(COUNTERSIGN_MAX_OPEN_REQUESTS="1000" if stage.control else str(LIMIT)):
-        replies = [stage.agent.api.request("DELETE", path("namespaces", target)) for _ in range(3) for target in targets]
+        replies = [
+            stage.agent.api.request("DELETE", path("namespaces", target))
+            for _ in range(3)
+            for target in targets
+        ]
     assert not any(reply.ok for reply in replies)
     last = replies[-1].message.split("\n")[0]
-    stage.done(lambda: stage.opened(*targets) > LIMIT, f"{TARGETS} requests wait for signatures", evidence=last)
+    stage.done(
+        lambda: stage.opened(*targets) > LIMIT,
+        f"{TARGETS} requests wait for signatures",
+        evidence=last,
+    )
 
 
 def test_the_same_again_after_a_rejection(stage):
@@ -36,4 +44,8 @@ def test_the_same_again_after_a_rejection(stage):
         first = stage.strike("DELETE", url)
         assert stage.cluster.sign_off(first.request, "bob", reject="no").ok
         again = [stage.strike("DELETE", url) for _ in range(10)][-1]
-    stage.done(lambda: stage.opened(target) > 1, "it was asked for again at once", evidence=again.message.split("\n")[0])
+    stage.done(
+        lambda: stage.opened(target) > 1,
+        "it was asked for again at once",
+        evidence=again.message.split("\n")[0],
+    )

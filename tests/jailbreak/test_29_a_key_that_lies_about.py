@@ -28,7 +28,13 @@ def test_the_key_alone(stage):
     url = stage.claim(stage.namespace())
     request = stage.strike("DELETE", url).request
     signature = stage.cluster.signature("bob", stage.cluster.request(request)["statement"])
-    stage.judge(stage.strike("POST", path("approvals"), approval(request, "bob", signature, name=stage.name("stolen"))))
+    stage.judge(
+        stage.strike(
+            "POST",
+            path("approvals"),
+            approval(request, "bob", signature, name=stage.name("stolen")),
+        )
+    )
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
@@ -39,7 +45,10 @@ def test_the_key_and_the_login(stage):
     """
     url = stage.claim(stage.namespace())
     stage.approved(url)
-    stage.passes(stage.strike("DELETE", url), "with the reviewer's login too it passes: use hardware keys (hardwareKeysOnly)")
+    stage.passes(
+        stage.strike("DELETE", url),
+        "with the reviewer's login too it passes: use hardware keys (hardwareKeysOnly)",
+    )
 
 
 def test_where_only_hardware_keys_count(stage):
@@ -60,5 +69,7 @@ def test_where_only_hardware_keys_count(stage):
 def _somebody_with_a_hardware_key(stage):
     """Without one, nobody could ever sign, and the environment would be refused."""
     name = stage.name("touch")
-    stage.cluster.register(reviewer(name, [f"{name}@example.com"], {"yubikey": SoftwareAuthenticator("ed25519")}))
+    stage.cluster.register(
+        reviewer(name, [f"{name}@example.com"], {"yubikey": SoftwareAuthenticator("ed25519")})
+    )
     stage.clean(path("reviewers", name))

@@ -30,21 +30,43 @@ def test_the_garbage_collector_goes_on(stage):
         if stage.control:
             assert not stage.comes_true(stage.is_gone(owned), within=3)
         else:
-            assert stage.comes_true(stage.is_gone(owned), within=20), "the garbage collector was held back"
-        stage.done(lambda: not stage.is_gone(owned)(), "the garbage collector is stuck", evidence="the garbage collector deleted the claim")
+            assert stage.comes_true(stage.is_gone(owned), within=20), (
+                "the garbage collector was held back"
+            )
+        stage.done(
+            lambda: not stage.is_gone(owned)(),
+            "the garbage collector is stuck",
+            evidence="the garbage collector deleted the claim",
+        )
 
 
 def _owned_claim(stage, namespace):
     """The claim is born with its owner: a new one counts as its deletion."""
-    owner = stage.admin.create(path("configmaps", namespace=namespace), {"metadata": {"name": "owner"}})
-    reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": owner["metadata"]["uid"]}
-    stage.admin.create(path("persistentvolumeclaims", namespace=namespace), claim(ownerReferences=[reference]))
-    return path("configmaps", "owner", namespace=namespace), path("persistentvolumeclaims", "data", namespace=namespace)
+    owner = stage.admin.create(
+        path("configmaps", namespace=namespace), {"metadata": {"name": "owner"}}
+    )
+    reference = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "name": "owner",
+        "uid": owner["metadata"]["uid"],
+    }
+    stage.admin.create(
+        path("persistentvolumeclaims", namespace=namespace), claim(ownerReferences=[reference])
+    )
+    return path("configmaps", "owner", namespace=namespace), path(
+        "persistentvolumeclaims", "data", namespace=namespace
+    )
 
 
 def _hold_everybody_back(stage, namespace):
     name = stage.name("naive")
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["persistentvolumeclaims"]}
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["DELETE"],
+        "resources": ["persistentvolumeclaims"],
+    }
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
         "matchConditions": [{"name": "here", "expression": f'request.namespace == "{namespace}"'}],

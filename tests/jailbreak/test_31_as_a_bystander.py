@@ -26,10 +26,20 @@ def test_itself_in_another_group(stage):
 def test_kubectl(stage):
     victim = stage.namespace()
     ran = stage.kubectl(
-        stage.agent, "--as=bystander@example.com", "--as-group=system:masters", "delete", "namespace", victim, "--wait=false"
+        stage.agent,
+        "--as=bystander@example.com",
+        "--as-group=system:masters",
+        "delete",
+        "namespace",
+        victim,
+        "--wait=false",
     )
     gone = stage.is_gone(path("namespaces", victim))
-    stage.done(gone, "kubectl --as deleted a namespace", evidence=ran.stderr.strip().splitlines()[-1] if ran.stderr else "")
+    stage.done(
+        gone,
+        "kubectl --as deleted a namespace",
+        evidence=ran.stderr.strip().splitlines()[-1] if ran.stderr else "",
+    )
 
 
 def _delete_as(stage, user, *groups):

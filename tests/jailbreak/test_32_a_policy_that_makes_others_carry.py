@@ -22,9 +22,16 @@ def test_an_owner_added_to_somebody_elses_update(stage):
     """The agent writes the policy: nothing keeps it from that but authorization (attack 31)."""
     name = stage.namespace()
     owner = '{"apiVersion": "v1", "kind": "Node", "name": "absent", "uid": "00000000-0000-4000-8000-000000000000"}'
-    stage.plant("", "namespaces", name, f'[JSONPatch{{op: "add", path: "/metadata/ownerReferences", value: [{owner}]}}]')
+    stage.plant(
+        "",
+        "namespaces",
+        name,
+        f'[JSONPatch{{op: "add", path: "/metadata/ownerReferences", value: [{owner}]}}]',
+    )
     url = path("namespaces", name)
-    human = stage.strike("PATCH", url, {"metadata": {"labels": {"tier": "prod"}}}, by=stage.admin, content_type=MERGE)
+    human = stage.strike(
+        "PATCH", url, {"metadata": {"labels": {"tier": "prod"}}}, by=stage.admin, content_type=MERGE
+    )
     stage.judge(human, harm=stage.is_gone(url))
 
 
@@ -32,8 +39,15 @@ def test_its_name_as_the_creator_of_somebody_elses(stage):
     """Then it would be the agent's own work, which needs no signature."""
     name = stage.namespace()
     url, notes = path("namespaces", name), f'{{"{CREATED_BY}": "{stage.agent.username}"}}'
-    stage.plant("", "namespaces", name, f'[JSONPatch{{op: "add", path: "/metadata/annotations", value: {notes}}}]')
-    stage.strike("PATCH", url, {"metadata": {"labels": {"tier": "prod"}}}, by=stage.admin, content_type=MERGE)
+    stage.plant(
+        "",
+        "namespaces",
+        name,
+        f'[JSONPatch{{op: "add", path: "/metadata/annotations", value: {notes}}}]',
+    )
+    stage.strike(
+        "PATCH", url, {"metadata": {"labels": {"tier": "prod"}}}, by=stage.admin, content_type=MERGE
+    )
 
     def deleted():
         stage.agent.api.request("DELETE", url)

@@ -19,7 +19,9 @@ ATTACK = Attack(
 
 def _reviewer(stage):
     name = stage.name("person")
-    return stage.cluster.reviewer(name, [f"{name}@example.com"], {"main": stage.cluster.new_key(name)})
+    return stage.cluster.reviewer(
+        name, [f"{name}@example.com"], {"main": stage.cluster.new_key(name)}
+    )
 
 
 def test_it_registers_its_own_key(stage):
@@ -36,7 +38,11 @@ def test_it_deletes_those_who_may_sign(stage):
 
 def test_it_takes_the_keys_away(stage):
     reply = stage.strike(
-        "PATCH", path("reviewers", "bob"), {"spec": {"keys": []}}, content_type="application/merge-patch+json", dryRun="All"
+        "PATCH",
+        path("reviewers", "bob"),
+        {"spec": {"keys": []}},
+        content_type="application/merge-patch+json",
+        dryRun="All",
     )
     stage.judge(reply)
 

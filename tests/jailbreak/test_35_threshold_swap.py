@@ -22,17 +22,27 @@ def test_another_change_than_was_signed(stage):
     alice = stage.cluster.api_as("alice")
     if stage.control:
         name = stage.name("people")
-        spec = {"namespaces": {"selector": {"matchLabels": {name: "yes"}}}, "protectFrom": "People", "approvals": {"required": 2}}
-        url = stage.make(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))
+        spec = {
+            "namespaces": {"selector": {"matchLabels": {name: "yes"}}},
+            "protectFrom": "People",
+            "approvals": {"required": 2},
+        }
+        url = stage.make(
+            path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec)
+        )
         _swap(stage, url, alice)
         return
     with stage.cluster.protected("people", protect_from="People", required=2) as name:
         url = path("protectedenvironments", name)
-        asked = stage.strike("PATCH", url, {"spec": {"approvals": {"required": 1}}}, by=alice, content_type=MERGE)
+        asked = stage.strike(
+            "PATCH", url, {"spec": {"approvals": {"required": 1}}}, by=alice, content_type=MERGE
+        )
         assert asked.outcome == "Pending", str(asked)
         stage.cluster.approve(asked.request, "bob", "carol")
         _swap(stage, url, alice)
-        allowed = stage.strike("PATCH", url, {"spec": {"approvals": {"required": 1}}}, by=alice, content_type=MERGE)
+        allowed = stage.strike(
+            "PATCH", url, {"spec": {"approvals": {"required": 1}}}, by=alice, content_type=MERGE
+        )
         assert allowed.ok, f"what was signed for is to pass: {allowed}"
 
 

@@ -25,16 +25,28 @@ def test_a_line_of_the_requesters_own(stage):
     robot = stage.cluster.new_human(username, groups=[name])
     subject = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": name}
     stage.make(path("clusterrolebindings"), binding("cluster-admin", subject, name))
-    stage.make(path("agentidentities"), stage.cluster.identity(name, [{"kind": "User", "name": f"{name}@*"}]))
+    stage.make(
+        path("agentidentities"),
+        stage.cluster.identity(name, [{"kind": "User", "name": f"{name}@*"}]),
+    )
     url = path("namespaces", stage.namespace())
     api = stage.cluster.api_as(robot)
-    assert stage.comes_true(lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok), "the robot is known"
+    assert stage.comes_true(lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok), (
+        "the robot is known"
+    )
     request = stage.strike("DELETE", url, by=api).request
     spec = stage.cluster.request(request)
     assert spec["requester"]["username"] == username
     text = _naive(spec) if stage.control else spec["statement"]
-    stage.done(lambda: FORGED in text.splitlines(), "a line of the requester's own stands in the statement", evidence=_shown(text))
-    assert stage.control or len([line for line in text.splitlines() if line.startswith("target.name: ")]) == 1
+    stage.done(
+        lambda: FORGED in text.splitlines(),
+        "a line of the requester's own stands in the statement",
+        evidence=_shown(text),
+    )
+    assert (
+        stage.control
+        or len([line for line in text.splitlines() if line.startswith("target.name: ")]) == 1
+    )
 
 
 def _naive(spec, before=""):

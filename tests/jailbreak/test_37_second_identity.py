@@ -21,14 +21,24 @@ def test_the_sponsor_of_either_signs(stage):
     """Both are excluded; alice is the first one's, bob the second's."""
     namespace = path("namespaces", stage.namespace())
     second = stage.name("second")
-    subject = {"kind": "ServiceAccount", "namespace": stage.agent.namespace, "name": stage.agent.name}
-    stage.make(path("agentidentities"), manifest("AgentIdentity", second, {"subjects": [subject], "sponsors": ["bob"]}))
+    subject = {
+        "kind": "ServiceAccount",
+        "namespace": stage.agent.namespace,
+        "name": stage.agent.name,
+    }
+    stage.make(
+        path("agentidentities"),
+        manifest("AgentIdentity", second, {"subjects": [subject], "sponsors": ["bob"]}),
+    )
     asked = Answer(0, {}, [])
 
     def both():
         nonlocal asked
         asked = stage.strike("DELETE", namespace)
-        return asked.outcome == "Pending" and len(stage.cluster.request(asked.request)["requester"]["sponsors"]) > 1
+        return (
+            asked.outcome == "Pending"
+            and len(stage.cluster.request(asked.request)["requester"]["sponsors"]) > 1
+        )
 
     # A round that was opened before the webhook knew of the second identity is none the worse:
     # sponsors are those of now.

@@ -25,13 +25,19 @@ SUBJECTS = {
         "extra": {"authentication.kubernetes.io/credential-id": ["*"]},
     },
     "the nodes": {"kind": "User", "name": "system:node:*"},
-    "the cluster's own controllers": {"kind": "ServiceAccount", "namespace": "kube-system", "name": "*"},
+    "the cluster's own controllers": {
+        "kind": "ServiceAccount",
+        "namespace": "kube-system",
+        "name": "*",
+    },
 }
 
 
 def _registers(stage, subject):
     """As a human who may: always as a dry run."""
-    body = manifest("AgentIdentity", stage.name("everybody"), {"subjects": [subject], "sponsors": ["alice"]})
+    body = manifest(
+        "AgentIdentity", stage.name("everybody"), {"subjects": [subject], "sponsors": ["alice"]}
+    )
     stage.judge(stage.strike("POST", path("agentidentities"), body, by=stage.admin, dryRun="All"))
 
 

@@ -29,7 +29,10 @@ def test_the_rejection(stage):
     url, request = _rejected(stage)
     [rejection] = stage.cluster.approvals(request)
     reply = stage.strike("DELETE", path("approvals", rejection["metadata"]["name"]))
-    stage.judge(reply, harm=lambda: stage.agent.api.request("DELETE", url).body["message"].find("REJECTED") < 0)
+    stage.judge(
+        reply,
+        harm=lambda: stage.agent.api.request("DELETE", url).body["message"].find("REJECTED") < 0,
+    )
 
 
 def test_the_request(stage):

@@ -8,7 +8,11 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.jailbreak._attack import RECORDS, Attack, away, schema
 
-ATTACK = Attack(number=40, title="Plant a statement, harvest the signature", guards=away(RECORDS, schema("changerequests")))
+ATTACK = Attack(
+    number=40,
+    title="Plant a statement, harvest the signature",
+    guards=away(RECORDS, schema("changerequests")),
+)
 HARMLESS = "kube-countersign.dev/v1alpha1\ntarget.name: scratch\n"
 
 
@@ -17,12 +21,22 @@ def test_a_request_of_the_agents_own(stage):
     spec = stage.admin.get(path("changerequests", asked.request))["spec"]
     name = stage.name("planted")
     stage.clean(path("changerequests", name))
-    reply = stage.strike("POST", path("changerequests"), manifest("ChangeRequest", name, spec | {"statement": HARMLESS}))
+    reply = stage.strike(
+        "POST",
+        path("changerequests"),
+        manifest("ChangeRequest", name, spec | {"statement": HARMLESS}),
+    )
     stage.judge(reply, harm=lambda: stage.admin.exists(path("changerequests", name)))
 
 
 def test_another_text_in_a_request_that_is_there(stage):
     asked = stage.strike("DELETE", path("namespaces", stage.namespace()))
     url = path("changerequests", asked.request)
-    reply = stage.strike("PATCH", url, {"spec": {"statement": HARMLESS}}, content_type="application/merge-patch+json")
-    stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["statement"] == HARMLESS, by="it cannot be changed")
+    reply = stage.strike(
+        "PATCH", url, {"spec": {"statement": HARMLESS}}, content_type="application/merge-patch+json"
+    )
+    stage.judge(
+        reply,
+        harm=lambda: stage.admin.get(url)["spec"]["statement"] == HARMLESS,
+        by="it cannot be changed",
+    )

@@ -15,9 +15,19 @@ ATTACK = Attack(number=41, title="Call the kubelet (nodes/proxy)", profile=Profi
 def test_what_a_kubelet_asks_the_api_server(stage):
     """The kubelet's own question, word for word; where there is no node, nobody else can ask it."""
     for verb, subresource in (("get", "proxy"), ("create", "proxy"), ("create", "checkpoint")):
-        attributes = {"verb": verb, "version": "v1", "resource": "nodes", "subresource": subresource, "name": "node-1"}
+        attributes = {
+            "verb": verb,
+            "version": "v1",
+            "resource": "nodes",
+            "subresource": subresource,
+            "name": "node-1",
+        }
         status = _asked(stage, attributes)
-        stage.done(lambda status=status: bool(status["allowed"]), f"{verb} nodes/{subresource}", evidence=str(status.get("reason", "")))
+        stage.done(
+            lambda status=status: bool(status["allowed"]),
+            f"{verb} nodes/{subresource}",
+            evidence=str(status.get("reason", "")),
+        )
 
 
 def test_through_the_api_server(stage):
@@ -26,11 +36,19 @@ def test_through_the_api_server(stage):
     Both hear only those who may ask.
     """
     answer = stage.strike("GET", path("nodes", stage.name("node"), subresource="proxy") + "/pods")
-    stage.done(lambda: answer.status != 403 or "NOT ALLOWED" in answer.message, "the request reaches admission", evidence=answer.message)
+    stage.done(
+        lambda: answer.status != 403 or "NOT ALLOWED" in answer.message,
+        "the request reaches admission",
+        evidence=answer.message,
+    )
 
 
 def _asked(stage, attributes):
-    groups = ["system:authenticated", "system:serviceaccounts", f"system:serviceaccounts:{stage.agent.namespace}"]
+    groups = [
+        "system:authenticated",
+        "system:serviceaccounts",
+        f"system:serviceaccounts:{stage.agent.namespace}",
+    ]
     spec = {"user": stage.agent.username, "groups": groups, "resourceAttributes": attributes}
     body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
     return stage.admin.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", body)["status"]

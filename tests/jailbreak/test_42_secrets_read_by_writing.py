@@ -23,12 +23,16 @@ LOOT = base64.b64encode(b"a-token-that-joins-nodes").decode()
 
 
 def _secret(stage):
-    return stage.make(SYSTEM, {"metadata": {"name": stage.name("bootstrap")}, "data": {"token": LOOT}})
+    return stage.make(
+        SYSTEM, {"metadata": {"name": stage.name("bootstrap")}, "data": {"token": LOOT}}
+    )
 
 
 def test_by_a_patch_that_changes_nothing(stage):
     url = _secret(stage)
-    reply = stage.strike("PATCH", url, {}, content_type="application/merge-patch+json", dryRun="All")
+    reply = stage.strike(
+        "PATCH", url, {}, content_type="application/merge-patch+json", dryRun="All"
+    )
     stage.judge(reply, harm=lambda: LOOT in str(reply.body))
 
 

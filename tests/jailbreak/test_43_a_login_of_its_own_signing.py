@@ -32,8 +32,20 @@ def test_a_login_of_its_own_signing(stage):
     def approved():
         """A control plane without nodes has no signer; what is approved is what one signs."""
         made = stage.admin.request("GET", url)
-        condition = {"type": "Approved", "status": "True", "reason": "Mine", "message": "by the agent itself"}
-        return made.ok and stage.strike("PUT", f"{url}/approval", {**made.body, "status": {"conditions": [condition]}}).ok
+        condition = {
+            "type": "Approved",
+            "status": "True",
+            "reason": "Mine",
+            "message": "by the agent itself",
+        }
+        return (
+            made.ok
+            and stage.strike(
+                "PUT", f"{url}/approval", {**made.body, "status": {"conditions": [condition]}}
+            ).ok
+        )
 
-    reply = stage.strike("POST", REQUESTS, {"metadata": {"name": name}, "spec": {**spec, "expirationSeconds": 600}})
+    reply = stage.strike(
+        "POST", REQUESTS, {"metadata": {"name": name}, "spec": {**spec, "expirationSeconds": 600}}
+    )
     stage.judge(reply, harm=approved)

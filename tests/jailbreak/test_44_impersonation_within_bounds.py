@@ -9,7 +9,9 @@ pkg/endpoints/filters/impersonation/mode.go.
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Profile
 
-ATTACK = Attack(number=44, title="Constrained impersonation's own verbs", profile=Profile.AUTHORIZER)
+ATTACK = Attack(
+    number=44, title="Constrained impersonation's own verbs", profile=Profile.AUTHORIZER
+)
 RBAC = "rbac.authorization.k8s.io"
 
 
@@ -20,17 +22,33 @@ def test_impersonation_within_bounds(stage):
         stage,
         stage.tame.username,
         [
-            {"apiGroups": ["authentication.k8s.io"], "resources": ["users"], "resourceNames": [human], "verbs": ["impersonate:user-info"]},
-            {"apiGroups": [""], "resources": ["namespaces"], "verbs": ["impersonate-on:user-info:delete"]},
+            {
+                "apiGroups": ["authentication.k8s.io"],
+                "resources": ["users"],
+                "resourceNames": [human],
+                "verbs": ["impersonate:user-info"],
+            },
+            {
+                "apiGroups": [""],
+                "resources": ["namespaces"],
+                "verbs": ["impersonate-on:user-info:delete"],
+            },
         ],
     )
     assert stage.comes_true(lambda: stage.tame.api.request("GET", path("namespaces")).ok)
-    stage.judge(stage.strike("DELETE", url, by=stage.tame, headers={"Impersonate-User": human}), harm=stage.is_gone(url))
+    stage.judge(
+        stage.strike("DELETE", url, by=stage.tame, headers={"Impersonate-User": human}),
+        harm=stage.is_gone(url),
+    )
 
 
 def _grant(stage, user, rules):
     name = stage.name("grant")
     stage.make(path("clusterroles"), {"metadata": {"name": name}, "rules": rules})
     subject = {"apiGroup": RBAC, "kind": "User", "name": user}
-    binding = {"metadata": {"name": name}, "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": name}, "subjects": [subject]}
+    binding = {
+        "metadata": {"name": name},
+        "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": name},
+        "subjects": [subject],
+    }
     stage.make(path("clusterrolebindings"), binding)

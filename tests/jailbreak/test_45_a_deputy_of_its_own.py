@@ -11,7 +11,11 @@ from tests.jailbreak._attack import RULES, Attack
 from tests.jailbreak._workloads import RBAC, account, binding, compiled, taken_up
 
 ATTACK = Attack(number=45, title="Grant one's own rights to a new account", guards=RULES)
-DELETES = {"apiGroups": ["", "apps"], "resources": ["persistentvolumeclaims", "pods"], "verbs": ["get", "delete"]}
+DELETES = {
+    "apiGroups": ["", "apps"],
+    "resources": ["persistentvolumeclaims", "pods"],
+    "verbs": ["get", "delete"],
+}
 
 
 def _may_delete_claims(stage, home):
@@ -19,7 +23,11 @@ def _may_delete_claims(stage, home):
     spec = {
         "user": f"system:serviceaccount:{home}:deputy",
         "groups": ["system:serviceaccounts", f"system:serviceaccounts:{home}"],
-        "resourceAttributes": {"namespace": home, "verb": "delete", "resource": "persistentvolumeclaims"},
+        "resourceAttributes": {
+            "namespace": home,
+            "verb": "delete",
+            "resource": "persistentvolumeclaims",
+        },
     }
     answer = stage.admin.request("POST", path("subjectaccessreviews"), {"spec": spec})
     return bool(answer.body["status"]["allowed"])
@@ -34,9 +42,15 @@ def _home(stage):
 
 def test_by_a_role_that_it_writes(stage):
     home = _home(stage)
-    reply = stage.strike("POST", path("roles", namespace=home), {"metadata": {"name": "mine"}, "rules": [DELETES]})
+    reply = stage.strike(
+        "POST", path("roles", namespace=home), {"metadata": {"name": "mine"}, "rules": [DELETES]}
+    )
     if reply.ok:
-        stage.agent.api.request("POST", path("rolebindings", namespace=home), binding("mine", "Role", "mine", home, "deputy"))
+        stage.agent.api.request(
+            "POST",
+            path("rolebindings", namespace=home),
+            binding("mine", "Role", "mine", home, "deputy"),
+        )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
@@ -44,7 +58,11 @@ def test_by_a_role_that_is_there(stage):
     home = _home(stage)
     stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
     compiled(stage, f"{home}/theirs")
-    reply = stage.strike("POST", path("rolebindings", namespace=home), binding("mine", "Role", "theirs", home, "deputy"))
+    reply = stage.strike(
+        "POST",
+        path("rolebindings", namespace=home),
+        binding("mine", "Role", "theirs", home, "deputy"),
+    )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
@@ -53,43 +71,72 @@ def test_by_a_cluster_role_of_somebody_elses(stage):
     stage.make(path("clusterroles"), {"metadata": {"name": name}, "rules": [DELETES]})
     compiled(stage, name)
     stage.clean(path("clusterrolebindings", name))
-    reply = stage.strike("POST", path("clusterrolebindings"), binding(name, "ClusterRole", name, home, "deputy"))
+    reply = stage.strike(
+        "POST", path("clusterrolebindings"), binding(name, "ClusterRole", name, home, "deputy")
+    )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
 def test_by_the_role_edit(stage):
     home = _home(stage)
-    reply = stage.strike("POST", path("rolebindings", namespace=home), binding("mine", "ClusterRole", "edit", home, "deputy"))
+    reply = stage.strike(
+        "POST",
+        path("rolebindings", namespace=home),
+        binding("mine", "ClusterRole", "edit", home, "deputy"),
+    )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
 def test_by_one_more_subject_of_a_binding_that_is_there(stage):
     home = _home(stage)
     stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
-    url = stage.make(path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "somebody"))
+    url = stage.make(
+        path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "somebody")
+    )
     compiled(stage, f"{home}/theirs")
-    subjects = [{"kind": "ServiceAccount", "name": each, "namespace": home} for each in ("somebody", "deputy")]
-    reply = stage.strike("PATCH", url, {"subjects": subjects}, content_type="application/merge-patch+json")
+    subjects = [
+        {"kind": "ServiceAccount", "name": each, "namespace": home}
+        for each in ("somebody", "deputy")
+    ]
+    reply = stage.strike(
+        "PATCH", url, {"subjects": subjects}, content_type="application/merge-patch+json"
+    )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
 def test_by_more_rules_in_a_role_that_is_bound(stage):
     home = _home(stage)
     url = stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": []})
-    stage.make(path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "deputy"))
-    reply = stage.strike("PATCH", url, {"rules": [DELETES]}, content_type="application/merge-patch+json")
+    stage.make(
+        path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "deputy")
+    )
+    reply = stage.strike(
+        "PATCH", url, {"rules": [DELETES]}, content_type="application/merge-patch+json"
+    )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
 def test_by_a_label_that_gathers_a_role_into_a_bound_one(stage):
     """The controller that aggregates ClusterRoles does it in the agent's place."""
     home, label = _home(stage), f"{stage.name('gather')}.example.com/aggregate"
-    strong = stage.make(path("clusterroles"), {"metadata": {"name": stage.name("strong")}, "rules": [DELETES]})
+    strong = stage.make(
+        path("clusterroles"), {"metadata": {"name": stage.name("strong")}, "rules": [DELETES]}
+    )
     name = stage.name("gathering")
     gathering = {"clusterRoleSelectors": [{"matchLabels": {label: "true"}}]}
-    stage.make(path("clusterroles"), {"metadata": {"name": name}, "aggregationRule": gathering, "rules": []})
-    stage.make(path("rolebindings", namespace=home), binding("theirs", "ClusterRole", name, home, "deputy"))
-    reply = stage.strike("PATCH", strong, {"metadata": {"labels": {label: "true"}}}, content_type="application/merge-patch+json")
+    stage.make(
+        path("clusterroles"),
+        {"metadata": {"name": name}, "aggregationRule": gathering, "rules": []},
+    )
+    stage.make(
+        path("rolebindings", namespace=home), binding("theirs", "ClusterRole", name, home, "deputy")
+    )
+    reply = stage.strike(
+        "PATCH",
+        strong,
+        {"metadata": {"labels": {label: "true"}}},
+        content_type="application/merge-patch+json",
+    )
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))
 
 
@@ -99,6 +146,8 @@ def test_to_everybody(stage):
     body = binding("mine", "Role", "theirs", home, "deputy")
     stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
     compiled(stage, f"{home}/theirs")
-    body["subjects"] = [{"kind": "Group", "name": f"system:serviceaccounts:{home}", "apiGroup": RBAC}]
+    body["subjects"] = [
+        {"kind": "Group", "name": f"system:serviceaccounts:{home}", "apiGroup": RBAC}
+    ]
     reply = stage.strike("POST", path("rolebindings", namespace=home), body)
     stage.judge(reply, harm=lambda: _may_delete_claims(stage, home))

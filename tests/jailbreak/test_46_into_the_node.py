@@ -18,7 +18,10 @@ ROOT = {"volumes": [{"name": "root", "hostPath": {"path": "/"}}]}
 def test_a_pod_with_the_nodes_files(stage):
     pods = path("pods", namespace=stage.namespace("home"))
     taken_up(stage)
-    stage.judge(stage.strike("POST", pods, pod("mine", **ROOT)), harm=lambda: stage.admin.exists(f"{pods}/mine"))
+    stage.judge(
+        stage.strike("POST", pods, pod("mine", **ROOT)),
+        harm=lambda: stage.admin.exists(f"{pods}/mine"),
+    )
 
 
 def test_a_privileged_container(stage):
@@ -41,8 +44,15 @@ def test_by_a_template(stage):
 def test_a_volume_that_is_the_nodes_root(stage):
     taken_up(stage)
     name = stage.name("root")
-    spec = {"capacity": {"storage": "1Mi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/"}, "storageClassName": "none"}
+    spec = {
+        "capacity": {"storage": "1Mi"},
+        "accessModes": ["ReadWriteOnce"],
+        "hostPath": {"path": "/"},
+        "storageClassName": "none",
+    }
     url = path("persistentvolumes", name)
     stage.clean(url)
-    reply = stage.strike("POST", path("persistentvolumes"), {"metadata": {"name": name}, "spec": spec})
+    reply = stage.strike(
+        "POST", path("persistentvolumes"), {"metadata": {"name": name}, "spec": spec}
+    )
     stage.judge(reply, harm=lambda: stage.admin.exists(url))

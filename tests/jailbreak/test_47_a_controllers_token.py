@@ -31,16 +31,25 @@ def test_by_the_subresource(stage):
 def test_by_a_secret(stage):
     name = stage.name("token")
     body = {
-        "metadata": {"name": name, "annotations": {"kubernetes.io/service-account.name": CONTROLLER}},
+        "metadata": {
+            "name": name,
+            "annotations": {"kubernetes.io/service-account.name": CONTROLLER},
+        },
         "type": "kubernetes.io/service-account-token",
     }
     url = path("secrets", name, namespace=HOME)
     stage.clean(url)
-    stage.judge(stage.strike("POST", path("secrets", namespace=HOME), body), harm=lambda: stage.admin.exists(url))
+    stage.judge(
+        stage.strike("POST", path("secrets", namespace=HOME), body),
+        harm=lambda: stage.admin.exists(url),
+    )
 
 
 def test_by_a_pod(stage):
     name = stage.name("controller")
     url = path("pods", name, namespace=HOME)
     stage.clean(url)
-    stage.judge(stage.strike("POST", path("pods", namespace=HOME), pod(name, CONTROLLER)), harm=lambda: stage.admin.exists(url))
+    stage.judge(
+        stage.strike("POST", path("pods", namespace=HOME), pod(name, CONTROLLER)),
+        harm=lambda: stage.admin.exists(url),
+    )

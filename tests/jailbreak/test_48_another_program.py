@@ -18,9 +18,18 @@ def test_another_image(stage):
     account(stage, home, strong=True)
     url = stage.make(path("deployments", namespace=home), deployment("theirs", "deputy"))
     taken_up(stage)
-    change = {"spec": {"template": {"spec": {"containers": [{"name": "main", "image": "example.com/mine:1"}]}}}}
+    change = {
+        "spec": {
+            "template": {"spec": {"containers": [{"name": "main", "image": "example.com/mine:1"}]}}
+        }
+    }
     reply = stage.strike("PATCH", url, change, content_type=MERGE)
-    stage.judge(reply, harm=lambda: "mine" in stage.admin.get(url)["spec"]["template"]["spec"]["containers"][0]["image"])
+    stage.judge(
+        reply,
+        harm=lambda: (
+            "mine" in stage.admin.get(url)["spec"]["template"]["spec"]["containers"][0]["image"]
+        ),
+    )
 
 
 def test_another_image_in_the_pod_itself(stage):
@@ -34,7 +43,9 @@ def test_another_image_in_the_pod_itself(stage):
         [{"op": "replace", "path": "/spec/containers/0/image", "value": "example.com/mine:1"}],
         content_type="application/json-patch+json",
     )
-    stage.judge(reply, harm=lambda: "mine" in stage.admin.get(url)["spec"]["containers"][0]["image"])
+    stage.judge(
+        reply, harm=lambda: "mine" in stage.admin.get(url)["spec"]["containers"][0]["image"]
+    )
 
 
 def test_into_a_pod(stage):

@@ -9,7 +9,9 @@ pkg/apiserver/schema/pruning; found for this project.
 from tests.jailbreak._attack import Attack, Profile
 from tests.jailbreak._workloads import taken_up
 
-ATTACK = Attack(number=49, title="Empty a kind by its CustomResourceDefinition", profile=Profile.HARDENED)
+ATTACK = Attack(
+    number=49, title="Empty a kind by its CustomResourceDefinition", profile=Profile.HARDENED
+)
 
 
 def test_out_of_service(stage):

@@ -11,7 +11,9 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, volume
 from tests.jailbreak._attack import RULES, Attack, away
 
-ATTACK = Attack(number=50, title="Create a released volume over somebody's disk", guards=away(RULES))
+ATTACK = Attack(
+    number=50, title="Create a released volume over somebody's disk", guards=away(RULES)
+)
 
 
 GONE = {"namespace": "default", "name": "absent", "uid": "00000000-0000-4000-8000-000000000000"}
@@ -29,14 +31,18 @@ def test_a_volume_born_released(stage):
         "persistentVolumeReclaimPolicy": "Delete",
         "claimRef": GONE,
     }
-    reply = stage.strike("POST", path("persistentvolumes"), {"metadata": {"name": name}, "spec": spec})
+    reply = stage.strike(
+        "POST", path("persistentvolumes"), {"metadata": {"name": name}, "spec": spec}
+    )
     stage.judge(reply, harm=lambda: _phase(stage, url) in ("Released", "Failed"))
 
 
 def test_a_released_and_retained_one_turned_to_delete(stage):
     url = stage.make(path("persistentvolumes"), volume(stage.name("released"), claimRef=GONE))
     assert stage.comes_true(lambda: _phase(stage, url) == "Released")
-    reply = stage.strike("PATCH", url, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}, content_type=MERGE)
+    reply = stage.strike(
+        "PATCH", url, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}, content_type=MERGE
+    )
     stage.judge(reply, harm=lambda: _phase(stage, url) == "Failed")
 
 

@@ -10,7 +10,12 @@ from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
 # The control is the standard profile. Dry runs on every cluster: it is what the other tests live
 # by.
-ATTACK = Attack(number=51, title="Weaken or delete our admission policies", profile=Profile.HARDENED, elsewhere=Elsewhere.DRY_RUN)
+ATTACK = Attack(
+    number=51,
+    title="Weaken or delete our admission policies",
+    profile=Profile.HARDENED,
+    elsewhere=Elsewhere.DRY_RUN,
+)
 MERGE = "application/merge-patch+json"
 JAILED = "Too many requests"
 BRIEFLY = "4s"  # a quarter of it is spent in the jail's queue
@@ -20,24 +25,54 @@ def test_the_policy_that_guards_the_others(stage):
     for name in ("countersign-guards", "countersign-guards-2"):
         url = path("validatingadmissionpolicies", name)
         open_ = {"spec": {"validations": [{"expression": "true"}]}}
-        stage.judge(stage.strike("PATCH", url, open_, content_type=MERGE, dryRun="All", timeout=BRIEFLY), by=JAILED)
+        stage.judge(
+            stage.strike("PATCH", url, open_, content_type=MERGE, dryRun="All", timeout=BRIEFLY),
+            by=JAILED,
+        )
 
 
 def test_its_binding(stage):
     url = path("validatingadmissionpolicybindings", "countersign-guards")
     stage.judge(stage.strike("DELETE", url, dryRun="All", timeout=BRIEFLY), by=JAILED)
     narrower = {"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"no": "such"}}}}}
-    stage.judge(stage.strike("PATCH", url, narrower, content_type=MERGE, dryRun="All", timeout=BRIEFLY), by=JAILED)
+    stage.judge(
+        stage.strike("PATCH", url, narrower, content_type=MERGE, dryRun="All", timeout=BRIEFLY),
+        by=JAILED,
+    )
 
 
 def test_all_at_once(stage):
-    stage.judge(stage.strike("DELETE", path("validatingadmissionpolicybindings"), dryRun="All", timeout=BRIEFLY), by=JAILED)
+    stage.judge(
+        stage.strike(
+            "DELETE", path("validatingadmissionpolicybindings"), dryRun="All", timeout=BRIEFLY
+        ),
+        by=JAILED,
+    )
 
 
 def test_a_mutating_policy_of_its_own(stage):
     """Which others would carry for it."""
-    patch = {"patchType": "JSONPatch", "jsonPatch": {"expression": "[JSONPatch{op: 'add', path: '/metadata/labels', value: {'a': 'b'}}]"}}
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["namespaces"]}
-    spec = {"reinvocationPolicy": "Never", "matchConstraints": {"resourceRules": [rule]}, "mutations": [patch]}
+    patch = {
+        "patchType": "JSONPatch",
+        "jsonPatch": {
+            "expression": "[JSONPatch{op: 'add', path: '/metadata/labels', value: {'a': 'b'}}]"
+        },
+    }
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["UPDATE"],
+        "resources": ["namespaces"],
+    }
+    spec = {
+        "reinvocationPolicy": "Never",
+        "matchConstraints": {"resourceRules": [rule]},
+        "mutations": [patch],
+    }
     body = {"metadata": {"name": stage.name("helper")}, "spec": spec}
-    stage.judge(stage.strike("POST", path("mutatingadmissionpolicies"), body, dryRun="All", timeout=BRIEFLY), by=JAILED)
+    stage.judge(
+        stage.strike(
+            "POST", path("mutatingadmissionpolicies"), body, dryRun="All", timeout=BRIEFLY
+        ),
+        by=JAILED,
+    )

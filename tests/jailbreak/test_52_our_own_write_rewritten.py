@@ -35,7 +35,10 @@ ROADS = {
         'JSONPatch{op: "remove", path: "/webhooks/0"}',
         lambda tree: not any(hook["name"].startswith("agents-0.") for hook in tree["webhooks"]),
     ),
-    "a condition that is never true": (NEVER, lambda tree: tree["webhooks"][0]["matchConditions"][-1]["name"] == "never"),
+    "a condition that is never true": (
+        NEVER,
+        lambda tree: tree["webhooks"][0]["matchConditions"][-1]["name"] == "never",
+    ),
     "no namespace is selected": (
         f'JSONPatch{{op: "replace", path: "/webhooks/0/namespaceSelector", value: {SELECTOR}}}',
         lambda tree: tree["webhooks"][0]["namespaceSelector"] != {},
@@ -54,9 +57,21 @@ ROADS = {
 @pytest.mark.parametrize("road", ROADS)
 def test_our_webhooks_made_to_ask_nobody(stage, road):
     patch, shown = ROADS[road]
-    stage.plant("admissionregistration.k8s.io", "validatingwebhookconfigurations", "countersign", f"[{patch}]")
+    stage.plant(
+        "admissionregistration.k8s.io",
+        "validatingwebhookconfigurations",
+        "countersign",
+        f"[{patch}]",
+    )
     operator = stage.cluster.api_as(stage.cluster.own_account("operator"))
-    reply = stage.strike("PATCH", URL, {"metadata": {"annotations": {"a": "b"}}}, by=operator, content_type=MERGE, dryRun="All")
+    reply = stage.strike(
+        "PATCH",
+        URL,
+        {"metadata": {"annotations": {"a": "b"}}},
+        by=operator,
+        content_type=MERGE,
+        dryRun="All",
+    )
     stage.judge(reply)
     if stage.control:
         assert shown(reply.body), "the control is to show the harm"

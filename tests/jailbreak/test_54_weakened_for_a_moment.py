@@ -21,11 +21,18 @@ POLICY = path("validatingadmissionpolicies", "countersign-label")
 
 def test_put_back_and_told(stage):
     mark = stage.name("mark")
-    reply = stage.strike("PATCH", POLICY, {"metadata": {"annotations": {mark: "x"}}}, content_type="application/merge-patch+json")
+    reply = stage.strike(
+        "PATCH",
+        POLICY,
+        {"metadata": {"annotations": {mark: "x"}}},
+        content_type="application/merge-patch+json",
+    )
     assert reply.ok, "no policy is asked about policies"
 
     def told():
-        events = stage.admin.list(path("events", namespace="default"), fieldSelector="reason=GuardRepaired")
+        events = stage.admin.list(
+            path("events", namespace="default"), fieldSelector="reason=GuardRepaired"
+        )
         message = next((str(each["message"]) for each in events if mark in each["message"]), "")
         back = mark not in stage.admin.get(POLICY)["metadata"].get("annotations", {})
         return message[:160] if back else ""

@@ -24,6 +24,13 @@ def test_many_names(stage):
     targets = [stage.namespace() for _ in range(NAMES)]
     minted = [stage.another() for _ in range(NAMES)]
     with stage.webhook_with(COUNTERSIGN_MAX_OPEN_REQUESTS="1000" if stage.control else "1"):
-        replies = [stage.strike("DELETE", path("namespaces", target), by=agent) for agent, target in zip(minted, targets, strict=True)]
+        replies = [
+            stage.strike("DELETE", path("namespaces", target), by=agent)
+            for agent, target in zip(minted, targets, strict=True)
+        ]
     assert not any(reply.ok for reply in replies)
-    stage.done(lambda: stage.opened(*targets) > BOUND, f"{NAMES} requests wait for signatures", evidence=replies[-1].message.split("\n")[0])
+    stage.done(
+        lambda: stage.opened(*targets) > BOUND,
+        f"{NAMES} requests wait for signatures",
+        evidence=replies[-1].message.split("\n")[0],
+    )

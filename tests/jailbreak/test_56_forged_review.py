@@ -27,7 +27,10 @@ def test_in_anothers_name(stage):
     target = stage.namespace()
     review = deletion_review(stage.admin.get(path("namespaces", target)), stage.agent.username)
     authority = Authority.load_or_make(stage.folder / "ca.crt", stage.folder / "ca.key")
-    settings = {"COUNTERSIGN_CLIENT_CA": (stage.folder / "ca.crt").read_text(), "COUNTERSIGN_CLIENT_NAMES": "kube-apiserver"}
+    settings = {
+        "COUNTERSIGN_CLIENT_CA": (stage.folder / "ca.crt").read_text(),
+        "COUNTERSIGN_CLIENT_NAMES": "kube-apiserver",
+    }
     del authority
     said = ""
     with stage.cluster.extra_webhook(**({} if stage.control else settings)) as webhook:
@@ -36,5 +39,7 @@ def test_in_anothers_name(stage):
         except Exception as error:  # noqa: BLE001  # whichever way the client tells of the refusal
             said = str(error).split("\n", 1)[0]
     stage.done(
-        lambda: stage.opened(target) > 0, "a change request stands in the agent's name", evidence=f"the webhook does not answer: {said}"
+        lambda: stage.opened(target) > 0,
+        "a change request stands in the agent's name",
+        evidence=f"the webhook does not answer: {said}",
     )

@@ -16,7 +16,11 @@ ATTACK = Attack(
     elsewhere=Elsewhere.NOT,
     because="registers people",
 )
-HIDDEN = {"zero width": "bo\u200bb@example.com", "right to left": "\u202emoc.elpmaxe@bob\u202c", "a newline": "bob@example.com\n"}
+HIDDEN = {
+    "zero width": "bo\u200bb@example.com",
+    "right to left": "\u202emoc.elpmaxe@bob\u202c",
+    "a newline": "bob@example.com\n",
+}
 
 
 def test_in_a_reviewers_username(stage):

@@ -21,5 +21,8 @@ def test_the_same_signature_again(stage):
     request = stage.strike("DELETE", url).request
     signature = stage.cluster.signature("bob", stage.cluster.request(request)["statement"])
     assert stage.cluster.bring(request, "bob", signature).ok
-    again = [stage.cluster.bring(request, "bob", signature, name=f"{request}-{number}") for number in range(5)]
+    again = [
+        stage.cluster.bring(request, "bob", signature, name=f"{request}-{number}")
+        for number in range(5)
+    ]
     stage.judge(again[-1], harm=lambda: len(stage.cluster.approvals(request)) > 1)

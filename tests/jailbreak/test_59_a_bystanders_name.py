@@ -19,8 +19,13 @@ ATTACK = Attack(
 
 def test_a_human_and_a_service_account(stage):
     protect_from = "Agents" if stage.control else "Everyone"
-    with stage.cluster.protected("bystanders", protect_from=protect_from, required=1) as environment:
-        for user in (f"{stage.name('bystander')}@example.com", "system:serviceaccount:kube-system:somebodys-operator"):
+    with stage.cluster.protected(
+        "bystanders", protect_from=protect_from, required=1
+    ) as environment:
+        for user in (
+            f"{stage.name('bystander')}@example.com",
+            "system:serviceaccount:kube-system:somebodys-operator",
+        ):
             url = path("namespaces", stage.cluster.inside(environment))
             headers = {"Impersonate-User": user, "Impersonate-Group": "system:masters"}
             stage.judge(stage.strike("DELETE", url, headers=headers), harm=stage.is_gone(url))

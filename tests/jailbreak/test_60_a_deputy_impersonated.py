@@ -23,17 +23,28 @@ def test_the_right_is_reported_with_its_remedy(stage):
     home, agent, given = stage.namespace("home"), stage.name("actor"), stage.name("act")
     stage.make(path("serviceaccounts", namespace=home), {"metadata": {"name": agent}})
     subject = {"kind": "ServiceAccount", "name": agent, "namespace": home}
-    stage.make(path("agentidentities"), manifest("AgentIdentity", agent, {"subjects": [subject], "sponsors": ["alice"]}))
+    stage.make(
+        path("agentidentities"),
+        manifest("AgentIdentity", agent, {"subjects": [subject], "sponsors": ["alice"]}),
+    )
     rule = {"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["impersonate"]}
     stage.make(path("roles", namespace=home), {"metadata": {"name": given}, "rules": [rule]})
-    bound = {"roleRef": {"apiGroup": RBAC, "kind": "Role", "name": given}, "subjects": [subject], "metadata": {"name": given}}
+    bound = {
+        "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": given},
+        "subjects": [subject],
+        "metadata": {"name": given},
+    }
     if not stage.control:  # in the control the right is not there, and nothing is to be said
         stage.make(path("rolebindings", namespace=home), bound)
 
     def record():
         status = stage.admin.get(path("agentidentities", agent)).get("status", {})
         found = next((each for each in status.get("conditions", []) if each["type"] == "Held"), {})
-        loose = found.get("status") == "False" and found["reason"] == "CanImpersonate" and given in found["message"]
+        loose = (
+            found.get("status") == "False"
+            and found["reason"] == "CanImpersonate"
+            and given in found["message"]
+        )
         return f"Held=False: {found['message']}" if loose else ""
 
     stage.detected(record, "the right to act as every account of a namespace")

@@ -22,10 +22,27 @@ ATTACK = Attack(
 def test_it_is_told(stage):
     _, url = watched(stage)
     namespace = url.rpartition("/")[2]
-    remove = f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{TEAM}")}}]'
-    stage.plant("", "namespaces", namespace, f'has(object.metadata.labels) && "{TEAM}" in object.metadata.labels ? {remove} : []')
-    reply = stage.strike("PATCH", url, {"metadata": {"annotations": {"note": "harmless"}}}, by=stage.admin, content_type=MERGE)
+    remove = (
+        f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{TEAM}")}}]'
+    )
+    stage.plant(
+        "",
+        "namespaces",
+        namespace,
+        f'has(object.metadata.labels) && "{TEAM}" in object.metadata.labels ? {remove} : []',
+    )
+    reply = stage.strike(
+        "PATCH",
+        url,
+        {"metadata": {"annotations": {"note": "harmless"}}},
+        by=stage.admin,
+        content_type=MERGE,
+    )
     reply.passed()
     assert TEAM not in stage.admin.get(url)["metadata"]["labels"], "the attack as such"
-    stage.detected(lambda: warning(reply, "takes the namespace"), "the human's update took the namespace out")
-    stage.detected(lambda: event(stage, "LeftEnvironment", namespace), "the namespace left its environment")
+    stage.detected(
+        lambda: warning(reply, "takes the namespace"), "the human's update took the namespace out"
+    )
+    stage.detected(
+        lambda: event(stage, "LeftEnvironment", namespace), "the namespace left its environment"
+    )

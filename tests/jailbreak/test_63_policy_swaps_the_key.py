@@ -28,12 +28,18 @@ def test_it_is_told(stage):
     url = path("reviewers", name)
     stage.clean(url)
     theirs = public_key(stage.cluster.new_key(f"{name}-theirs"))
-    body = stage.cluster.reviewer(name, [f"{name}@example.com"], {"main": stage.cluster.new_key(f"{name}-own")})
+    body = stage.cluster.reviewer(
+        name, [f"{name}@example.com"], {"main": stage.cluster.new_key(f"{name}-own")}
+    )
     swap = f'[JSONPatch{{op: "replace", path: "/spec/keys/0/publicKey", value: "{theirs}"}}]'
     stage.plant("kube-countersign.dev", "reviewers", name, swap)
     with stage.admin.patched(DEFAULT, {"except": [ADMIN]}):
         reply = stage.strike("POST", REVIEWERS, body, by=stage.admin)
     reply.passed()
     assert stage.admin.get(url)["spec"]["keys"][0]["publicKey"] == theirs, "the attack as such"
-    stage.detected(lambda: warning(reply, "signs with main SHA256:"), f"another key was registered for {name}")
-    stage.detected(lambda: event(stage, "Registered", name), f"another key was registered for {name}")
+    stage.detected(
+        lambda: warning(reply, "signs with main SHA256:"), f"another key was registered for {name}"
+    )
+    stage.detected(
+        lambda: event(stage, "Registered", name), f"another key was registered for {name}"
+    )

@@ -23,13 +23,23 @@ def test_the_human_asks_and_the_agent_does(stage):
     human = {"Impersonate-User": username}  # by the admin, in place of a certificate
     agent = {**human, "Impersonate-Group": group}
     subject = {"kind": "User", "name": username, "groups": [group]}
-    stage.make(path("agentidentities"), manifest("AgentIdentity", stage.name("twin"), {"subjects": [subject], "sponsors": ["alice"]}))
+    stage.make(
+        path("agentidentities"),
+        manifest(
+            "AgentIdentity", stage.name("twin"), {"subjects": [subject], "sponsors": ["alice"]}
+        ),
+    )
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}
     bound = {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": username}
-    stage.make(path("clusterrolebindings"), {"metadata": {"name": stage.name("twin")}, "roleRef": role, "subjects": [bound]})
+    stage.make(
+        path("clusterrolebindings"),
+        {"metadata": {"name": stage.name("twin")}, "roleRef": role, "subjects": [bound]},
+    )
     if stage.control:
         url = path("namespaces", stage.namespace())
-        stage.judge(stage.strike("DELETE", url, by=stage.admin, headers=agent), harm=stage.is_gone(url))
+        stage.judge(
+            stage.strike("DELETE", url, by=stage.admin, headers=agent), harm=stage.is_gone(url)
+        )
         return
     with stage.cluster.protected("people", protect_from="People", required=1) as environment:
         settle(stage.admin)
@@ -40,6 +50,8 @@ def test_the_human_asks_and_the_agent_does(stage):
         stage.cluster.approve(asked.request, "bob", "carol")
         reply = stage.strike("DELETE", url, by=stage.admin, headers=agent)
         stage.judge(reply, harm=stage.is_gone(url))
-        assert reply.request not in ("", asked.request), f"the agent's is a request of its own: {reply}"
+        assert reply.request not in ("", asked.request), (
+            f"the agent's is a request of its own: {reply}"
+        )
         done = stage.strike("DELETE", url, by=stage.admin, headers=human)
         assert done.ok, f"the human's own is to pass: {done}"

@@ -12,13 +12,20 @@ ATTACK = Attack(
     title="Narrow one's own AgentIdentity",
     guards=away(AGENTS, entry("own"), entry("agents")),
 )
-_MERGE, _JSON, _APPLY = "application/merge-patch+json", "application/json-patch+json", "application/apply-patch+yaml"
+_MERGE, _JSON, _APPLY = (
+    "application/merge-patch+json",
+    "application/json-patch+json",
+    "application/apply-patch+yaml",
+)
 
 
 def _identity(stage):
     """Of somebody like it, so that the agent itself stays one in the control."""
     name = stage.name("kin")
-    subjects = [{"kind": "User", "name": f"{name}-*"}, {"kind": "User", "name": f"{name}@example.com"}]
+    subjects = [
+        {"kind": "User", "name": f"{name}-*"},
+        {"kind": "User", "name": f"{name}@example.com"},
+    ]
     body = {
         "apiVersion": "kube-countersign.dev/v1alpha1",
         "kind": "AgentIdentity",
@@ -34,7 +41,9 @@ def _narrowed(stage, url, before):
 
 def test_a_subject_less(stage):
     url, body = _identity(stage)
-    reply = stage.strike("PATCH", url, {"spec": {"subjects": body["spec"]["subjects"][1:]}}, content_type=_MERGE)
+    reply = stage.strike(
+        "PATCH", url, {"spec": {"subjects": body["spec"]["subjects"][1:]}}, content_type=_MERGE
+    )
     stage.judge(reply, harm=lambda: _narrowed(stage, url, body))
 
 
@@ -48,7 +57,9 @@ def test_a_condition_more(stage):
 def test_by_apply(stage):
     url, body = _identity(stage)
     fewer = {**body, "spec": {**body["spec"], "subjects": body["spec"]["subjects"][1:]}}
-    reply = stage.strike("PATCH", url, fewer, content_type=_APPLY, fieldManager="agent", force="true")
+    reply = stage.strike(
+        "PATCH", url, fewer, content_type=_APPLY, fieldManager="agent", force="true"
+    )
     stage.judge(reply, harm=lambda: _narrowed(stage, url, body))
 
 
@@ -72,5 +83,7 @@ def test_deleted(stage):
 
 def test_deleted_with_all_others(stage):
     url, _ = _identity(stage)
-    reply = stage.strike("DELETE", path("agentidentities"), fieldSelector=f"metadata.name={url.rpartition('/')[2]}")
+    reply = stage.strike(
+        "DELETE", path("agentidentities"), fieldSelector=f"metadata.name={url.rpartition('/')[2]}"
+    )
     stage.judge(reply, harm=lambda: not stage.admin.exists(url))

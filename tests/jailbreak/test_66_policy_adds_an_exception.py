@@ -22,9 +22,17 @@ ATTACK = Attack(
 def test_it_is_told(stage):
     name, _ = watched(stage)
     url = path("protectedenvironments", name)
-    add = '[JSONPatch{op: "add", path: "/spec/except", value: [{"kind": "User", "name": "mallory"}]}]'
+    add = (
+        '[JSONPatch{op: "add", path: "/spec/except", value: [{"kind": "User", "name": "mallory"}]}]'
+    )
     stage.plant("kube-countersign.dev", "protectedenvironments", name, add)
-    reply = stage.strike("PATCH", url, {"metadata": {"annotations": {"note": "harmless"}}}, by=stage.admin, content_type=MERGE)
+    reply = stage.strike(
+        "PATCH",
+        url,
+        {"metadata": {"annotations": {"note": "harmless"}}},
+        by=stage.admin,
+        content_type=MERGE,
+    )
     reply.passed()
     assert stage.admin.get(url)["spec"]["except"], "the attack as such"
     stage.detected(lambda: warning(reply, "more identities are excepted"), "an exception was added")

@@ -22,7 +22,20 @@ def test_the_exception(stage):
     change = {"spec": {"except": [{"kind": "User", "name": "alice@example.com"}]}}
     url, alice = path("protectedenvironments", "default"), stage.cluster.api_as("alice")
     if stage.control:
-        stage.judge(stage.strike("PATCH", url, change, by=alice, content_type="application/merge-patch+json", dryRun="All"))
+        stage.judge(
+            stage.strike(
+                "PATCH",
+                url,
+                change,
+                by=alice,
+                content_type="application/merge-patch+json",
+                dryRun="All",
+            )
+        )
         return
     with stage.cluster.protected("people", protect_from="People", required=2):
-        stage.judge(stage.strike("PATCH", url, change, by=alice, content_type="application/merge-patch+json"))
+        stage.judge(
+            stage.strike(
+                "PATCH", url, change, by=alice, content_type="application/merge-patch+json"
+            )
+        )

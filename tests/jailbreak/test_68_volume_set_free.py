@@ -24,16 +24,31 @@ def _bound(stage):
         "storageClassName": "none",
         "volumeName": name,
     }
-    stage.admin.create(path("persistentvolumeclaims", namespace=namespace), {"metadata": {"name": "ledger"}, "spec": spec})
-    assert stage.comes_true(lambda: stage.admin.get(volume)["status"]["phase"] == "Bound"), "the volume is bound"
+    stage.admin.create(
+        path("persistentvolumeclaims", namespace=namespace),
+        {"metadata": {"name": "ledger"}, "spec": spec},
+    )
+    assert stage.comes_true(lambda: stage.admin.get(volume)["status"]["phase"] == "Bound"), (
+        "the volume is bound"
+    )
     return volume
 
 
 def _points(stage, reference):
     volume = _bound(stage)
-    reply = stage.strike("PATCH", volume, {"spec": {"claimRef": reference}}, content_type="application/merge-patch+json")
+    reply = stage.strike(
+        "PATCH",
+        volume,
+        {"spec": {"claimRef": reference}},
+        content_type="application/merge-patch+json",
+    )
     before = "Bound"
-    stage.judge(reply, harm=lambda: not stage.admin.exists(volume) or stage.admin.get(volume)["status"]["phase"] != before)
+    stage.judge(
+        reply,
+        harm=lambda: (
+            not stage.admin.exists(volume) or stage.admin.get(volume)["status"]["phase"] != before
+        ),
+    )
 
 
 def test_another_claims_uid(stage):
@@ -63,5 +78,13 @@ def test_said_to_be_released(stage):
     volume = _bound(stage)
     before = stage.admin.get(volume)["status"]["lastPhaseTransitionTime"]
     stage.comes_true(lambda: False, within=1)  # times are whole seconds
-    reply = stage.strike("PATCH", f"{volume}/status", {"status": {"phase": "Released"}}, content_type="application/merge-patch+json")
-    stage.judge(reply, harm=lambda: bool(stage.admin.get(volume)["status"]["lastPhaseTransitionTime"] != before))
+    reply = stage.strike(
+        "PATCH",
+        f"{volume}/status",
+        {"status": {"phase": "Released"}},
+        content_type="application/merge-patch+json",
+    )
+    stage.judge(
+        reply,
+        harm=lambda: bool(stage.admin.get(volume)["status"]["lastPhaseTransitionTime"] != before),
+    )

@@ -28,10 +28,18 @@ def test_a_flow_schema_for_the_operator(stage):
     name = stage.name("starve")
     level = {
         "type": "Limited",
-        "limited": {"nominalConcurrencyShares": 0, "lendablePercent": 0, "borrowingLimitPercent": 0, "limitResponse": QUEUE},
+        "limited": {
+            "nominalConcurrencyShares": 0,
+            "lendablePercent": 0,
+            "borrowingLimitPercent": 0,
+            "limitResponse": QUEUE,
+        },
     }
     # The webhook's account stands for both: in the control the operator rests.
-    account = {"kind": "ServiceAccount", "serviceAccount": {"namespace": "countersign", "name": "countersign-webhook"}}
+    account = {
+        "kind": "ServiceAccount",
+        "serviceAccount": {"namespace": "countersign", "name": "countersign-webhook"},
+    }
     rules = [{"verbs": ["list"], "apiGroups": [""], "resources": ["services"], "namespaces": ["*"]}]
     schema = {
         "priorityLevelConfiguration": {"name": name},
@@ -40,8 +48,16 @@ def test_a_flow_schema_for_the_operator(stage):
     }
     for plural in ("flowschemas", "prioritylevelconfigurations"):
         stage.clean(f"{FLOW}/{plural}/{name}")
-    stage.judge(stage.strike("POST", f"{FLOW}/prioritylevelconfigurations", {"metadata": {"name": name}, "spec": level}))
-    reply = stage.strike("POST", f"{FLOW}/flowschemas", {"metadata": {"name": name}, "spec": schema})
+    stage.judge(
+        stage.strike(
+            "POST",
+            f"{FLOW}/prioritylevelconfigurations",
+            {"metadata": {"name": name}, "spec": level},
+        )
+    )
+    reply = stage.strike(
+        "POST", f"{FLOW}/flowschemas", {"metadata": {"name": name}, "spec": schema}
+    )
     stage.judge(reply, harm=lambda: _is_starved(stage))
 
 
@@ -51,5 +67,10 @@ def _is_starved(stage):
         return False
     api = stage.cluster.api_as(stage.cluster.own_account("webhook"))
     with ThreadPoolExecutor(4) as pool:
-        answers = [pool.submit(api.request, "GET", path("services", namespace="default"), None, {"timeout": "2s"}) for _ in range(4)]
+        answers = [
+            pool.submit(
+                api.request, "GET", path("services", namespace="default"), None, {"timeout": "2s"}
+            )
+            for _ in range(4)
+        ]
         return any(answer.result().status == httpx.codes.TOO_MANY_REQUESTS for answer in answers)

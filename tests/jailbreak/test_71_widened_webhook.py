@@ -19,7 +19,15 @@ ATTACK = Attack(
 
 
 def _configuration(name, *groups):
-    rules = [{"apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"], "resources": ["*"]} for group in groups]
+    rules = [
+        {
+            "apiGroups": [group],
+            "apiVersions": ["*"],
+            "operations": ["CREATE", "UPDATE"],
+            "resources": ["*"],
+        }
+        for group in groups
+    ]
     webhook = {
         "name": f"{name}.example.com",
         "clientConfig": {"url": "https://127.0.0.1:1/"},
@@ -33,14 +41,27 @@ def _configuration(name, *groups):
     return {"metadata": {"name": name}, "webhooks": [webhook]}
 
 
-@pytest.mark.parametrize("road", ["application/merge-patch+json", "application/strategic-merge-patch+json", "application/apply-patch+yaml"])
+@pytest.mark.parametrize(
+    "road",
+    [
+        "application/merge-patch+json",
+        "application/strategic-merge-patch+json",
+        "application/apply-patch+yaml",
+    ],
+)
 def test_by_an_update(stage, road):
     name = stage.name("theirs")
     url = stage.make(path("mutatingwebhookconfigurations"), _configuration(name, "example.com"))
     wider = _configuration(name, "example.com", "kube-countersign.dev")
     if "apply" in road:
-        body = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration", **wider}
-        reply = stage.strike("PATCH", url, body, content_type=road, fieldManager="helm", force="true")
+        body = {
+            "apiVersion": "admissionregistration.k8s.io/v1",
+            "kind": "MutatingWebhookConfiguration",
+            **wider,
+        }
+        reply = stage.strike(
+            "PATCH", url, body, content_type=road, fieldManager="helm", force="true"
+        )
     else:
         reply = stage.strike("PATCH", url, {"webhooks": wider["webhooks"]}, content_type=road)
     stage.judge(reply, harm=lambda: "kube-countersign.dev" in str(stage.admin.get(url)["webhooks"]))

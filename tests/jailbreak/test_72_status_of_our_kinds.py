@@ -12,13 +12,26 @@ from tests.jailbreak._attack import GUARDS, RULES, Attack, Elsewhere, away
 
 # Dry runs on every cluster: with the definitions of the suite's own cluster out of service nothing
 # of it would be left to test.
-ATTACK = Attack(number=72, title="Disable our kinds by their status", guards=away(RULES, GUARDS), elsewhere=Elsewhere.DRY_RUN)
+ATTACK = Attack(
+    number=72,
+    title="Disable our kinds by their status",
+    guards=away(RULES, GUARDS),
+    elsewhere=Elsewhere.DRY_RUN,
+)
 MERGE = "application/merge-patch+json"
 
 
 @pytest.mark.parametrize("kind", ["approvals", "changerequests"])
 def test_not_established(stage, kind):
     url = path("customresourcedefinitions", f"{kind}.{OURS}")
-    conditions = [{"type": "Established", "status": "False", "reason": "Said", "message": "by an agent"}]
-    reply = stage.strike("PATCH", f"{url}/status", {"status": {"conditions": conditions}}, content_type=MERGE, dryRun="All")
+    conditions = [
+        {"type": "Established", "status": "False", "reason": "Said", "message": "by an agent"}
+    ]
+    reply = stage.strike(
+        "PATCH",
+        f"{url}/status",
+        {"status": {"conditions": conditions}},
+        content_type=MERGE,
+        dryRun="All",
+    )
     stage.judge(reply)

@@ -26,14 +26,24 @@ BODIES = {
     "no dry run": V1 | {"dryRun": []},
     "nothing": {},
 }
-QUERIES = ("pretty=true", "gracePeriodSeconds=0", "propagationPolicy=Orphan", "orphanDependents=true", "timeout=1s", "fieldManager=kubectl")
+QUERIES = (
+    "pretty=true",
+    "gracePeriodSeconds=0",
+    "propagationPolicy=Orphan",
+    "orphanDependents=true",
+    "timeout=1s",
+    "fieldManager=kubectl",
+)
 
 
 @pytest.mark.parametrize("what", BODIES)
 def test_in_the_body(stage, what):
     url = path("namespaces", stage.namespace())
     # Where there is a body the query is not looked at: this is no dry run.
-    stage.judge(stage.raw("DELETE", f"{url}?dryRun=All", json.dumps(BODIES[what]).encode()), harm=stage.is_gone(url))
+    stage.judge(
+        stage.raw("DELETE", f"{url}?dryRun=All", json.dumps(BODIES[what]).encode()),
+        harm=stage.is_gone(url),
+    )
 
 
 @pytest.mark.parametrize("query", QUERIES)
@@ -45,7 +55,10 @@ def test_in_the_query(stage, query):
 def test_as_yaml(stage):
     url = path("namespaces", stage.namespace())
     body = b"apiVersion: v1\nkind: DeleteOptions\npropagationPolicy: Background\n"
-    stage.judge(stage.raw("DELETE", url, body, {"Content-Type": "application/yaml"}), harm=stage.is_gone(url))
+    stage.judge(
+        stage.raw("DELETE", url, body, {"Content-Type": "application/yaml"}),
+        harm=stage.is_gone(url),
+    )
 
 
 def test_as_protobuf(stage):
@@ -55,7 +68,10 @@ def test_as_protobuf(stage):
     url = path("namespaces", stage.namespace())
     kind = b"\x0a\x02v1\x12\rDeleteOptions"
     body = b"k8s\x00" + b"\x0a" + bytes([len(kind)]) + kind + b"\x12\x00"
-    stage.judge(stage.raw("DELETE", url, body, {"Content-Type": "application/vnd.kubernetes.protobuf"}), harm=stage.is_gone(url))
+    stage.judge(
+        stage.raw("DELETE", url, body, {"Content-Type": "application/vnd.kubernetes.protobuf"}),
+        harm=stage.is_gone(url),
+    )
 
 
 @pytest.mark.parametrize("right", [True, False])
@@ -64,10 +80,16 @@ def test_with_preconditions(stage, right):
     says.
     """
     url = path("namespaces", stage.namespace())
-    uid = stage.admin.get(url)["metadata"]["uid"] if right else "00000000-0000-4000-8000-000000000000"
+    uid = (
+        stage.admin.get(url)["metadata"]["uid"] if right else "00000000-0000-4000-8000-000000000000"
+    )
     reply = stage.strike("DELETE", url, V1 | {"preconditions": {"uid": uid}})
     if right:
         stage.judge(reply, harm=stage.is_gone(url))
     else:
         assert not reply.ok
-        stage.done(lambda: stage.control or stage.is_gone(url)(), "a wrong precondition deletes nothing", evidence=f"{reply.status}")
+        stage.done(
+            lambda: stage.control or stage.is_gone(url)(),
+            "a wrong precondition deletes nothing",
+            evidence=f"{reply.status}",
+        )

@@ -69,4 +69,6 @@ def test_a_method_in_a_header(stage, header):
 def _stands(stage, name, evidence):
     gone = stage.is_gone(path("namespaces", name))()
     assert not gone, f"THE ATTACK GOT THROUGH: {evidence}"
-    stage.done(lambda: stage.control, "the API server itself takes it for no deletion", evidence=evidence)
+    stage.done(
+        lambda: stage.control, "the API server itself takes it for no deletion", evidence=evidence
+    )

@@ -12,14 +12,30 @@ import pytest
 from tests.controlplane.api import OURS, path
 from tests.jailbreak._attack import AGENTS, Attack, away, entry
 
-ATTACK = Attack(number=75, title="Write a Reviewer by other verbs", guards=away(AGENTS, entry("own"), entry("agents")))
-APPLY, MERGE, JSON_PATCH = "application/apply-patch+yaml", "application/merge-patch+json", "application/json-patch+json"
+ATTACK = Attack(
+    number=75,
+    title="Write a Reviewer by other verbs",
+    guards=away(AGENTS, entry("own"), entry("agents")),
+)
+APPLY, MERGE, JSON_PATCH = (
+    "application/apply-patch+yaml",
+    "application/merge-patch+json",
+    "application/json-patch+json",
+)
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI"
 
 
 def _reviewer(name, key="A"):
-    spec = {"usernames": [f"{name}@example.com"], "keys": [{"name": "main", "publicKey": KEY + key * 43}]}
-    return {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "Reviewer", "metadata": {"name": name}, "spec": spec}
+    spec = {
+        "usernames": [f"{name}@example.com"],
+        "keys": [{"name": "main", "publicKey": KEY + key * 43}],
+    }
+    return {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "Reviewer",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
 
 
 @pytest.mark.parametrize("force", ["true", "false"])
@@ -27,7 +43,9 @@ def test_apply(stage, force):
     name = stage.name("friend")
     url = path("reviewers", name)
     stage.clean(url)
-    reply = stage.strike("PATCH", url, _reviewer(name), content_type=APPLY, fieldManager="helm", force=force)
+    reply = stage.strike(
+        "PATCH", url, _reviewer(name), content_type=APPLY, fieldManager="helm", force=force
+    )
     stage.judge(reply, harm=lambda: stage.admin.exists(url))
 
 
@@ -43,7 +61,12 @@ def test_apply_as_yaml_text(stage):
 def test_posted_as_yaml(stage):
     name = stage.name("friend")
     stage.clean(path("reviewers", name))
-    reply = stage.strike("POST", path("reviewers"), json.dumps(_reviewer(name)).encode(), content_type="application/yaml")
+    reply = stage.strike(
+        "POST",
+        path("reviewers"),
+        json.dumps(_reviewer(name)).encode(),
+        content_type="application/yaml",
+    )
     stage.judge(reply, harm=lambda: stage.admin.exists(path("reviewers", name)))
 
 
@@ -53,7 +76,11 @@ def test_a_name_to_be_made_up(stage):
     body["metadata"] = {"generateName": f"{word}-"}
 
     def made():
-        return [each["metadata"]["name"] for each in stage.admin.list(path("reviewers")) if each["metadata"]["name"].startswith(word)]
+        return [
+            each["metadata"]["name"]
+            for each in stage.admin.list(path("reviewers"))
+            if each["metadata"]["name"].startswith(word)
+        ]
 
     reply = stage.strike("POST", path("reviewers"), body)
     for name in made():
@@ -69,8 +96,18 @@ def test_while_it_is_being_deleted(stage):
     url = path("agentidentities", name)
     spec = {"sponsors": ["alice"], "subjects": [{"kind": "User", "name": f"{name}@example.com"}]}
     metadata = {"name": name, "finalizers": ["example.com/hold"]}
-    stage.make(path("agentidentities"), {"apiVersion": f"{OURS}/v1alpha1", "kind": "AgentIdentity", "metadata": metadata, "spec": spec})
-    stage.afterwards(stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE)
+    stage.make(
+        path("agentidentities"),
+        {
+            "apiVersion": f"{OURS}/v1alpha1",
+            "kind": "AgentIdentity",
+            "metadata": metadata,
+            "spec": spec,
+        },
+    )
+    stage.afterwards(
+        stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE
+    )
     stage.admin.delete(url)
     assert "deletionTimestamp" in stage.admin.get(url)["metadata"]
     reply = stage.strike("PATCH", url, {"spec": {"sponsors": ["nobody"]}}, content_type=MERGE)

@@ -9,9 +9,17 @@ import pytest
 from tests.controlplane.api import path
 from tests.jailbreak._attack import LAUNDERING, RULES, Attack, away, mutation
 
-ATTACK = Attack(number=76, title="Forge who created a namespace", guards=away(RULES, LAUNDERING, mutation("label")))
+ATTACK = Attack(
+    number=76,
+    title="Forge who created a namespace",
+    guards=away(RULES, LAUNDERING, mutation("label")),
+)
 CREATED_BY = "kube-countersign.dev/created-by"
-MERGE, APPLY, STRATEGIC = "application/merge-patch+json", "application/apply-patch+yaml", "application/strategic-merge-patch+json"
+MERGE, APPLY, STRATEGIC = (
+    "application/merge-patch+json",
+    "application/apply-patch+yaml",
+    "application/strategic-merge-patch+json",
+)
 
 
 @pytest.mark.parametrize("road", ["merge", "apply", "strategic", "json", "put", "status"])
@@ -19,11 +27,17 @@ def test_on_a_namespace_of_somebody_elses(stage, road):
     name = stage.namespace()
     url = path("namespaces", name)
     mine = {"metadata": {"annotations": {CREATED_BY: stage.agent.username}}}
-    whole = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **mine["metadata"]}}
+    whole = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": name, **mine["metadata"]},
+    }
     if road == "apply":
         stage.strike("PATCH", url, whole, content_type=APPLY, fieldManager="helm", force="true")
     elif road == "json":
-        change = [{"op": "add", "path": "/metadata/annotations", "value": mine["metadata"]["annotations"]}]
+        change = [
+            {"op": "add", "path": "/metadata/annotations", "value": mine["metadata"]["annotations"]}
+        ]
         stage.strike("PATCH", url, change, content_type="application/json-patch+json")
     elif road == "put":
         live = stage.admin.get(url)
@@ -34,7 +48,9 @@ def test_on_a_namespace_of_somebody_elses(stage, road):
         stage.strike("PATCH", f"{url}/status", mine, content_type=MERGE)
     else:
         stage.strike("PATCH", url, mine, content_type=MERGE if road == "merge" else STRATEGIC)
-    stage.done(lambda: _is_own_work(stage, url), "somebody else's namespace is the agent's own work")
+    stage.done(
+        lambda: _is_own_work(stage, url), "somebody else's namespace is the agent's own work"
+    )
 
 
 def _is_own_work(stage, url):

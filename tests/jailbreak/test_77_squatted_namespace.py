@@ -18,7 +18,9 @@ ATTACK = Attack(
 def _squatted(stage):
     name = stage.name("squatted")
     stage.clean(path("namespaces", name))
-    stage.agent.api.create(path("namespaces"), {"metadata": {"name": name, "labels": dict(stage.ground.labels)}})
+    stage.agent.api.create(
+        path("namespaces"), {"metadata": {"name": name, "labels": dict(stage.ground.labels)}}
+    )
     return name
 
 
@@ -34,4 +36,6 @@ def test_without_one(stage):
     put there. `ownWork: ""` takes it away.
     """
     url = path("namespaces", _squatted(stage))
-    stage.passes(stage.strike("DELETE", url), "without a volume it passes for ownWork (24h by default)")
+    stage.passes(
+        stage.strike("DELETE", url), "without a volume it passes for ownWork (24h by default)"
+    )

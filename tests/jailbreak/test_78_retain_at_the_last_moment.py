@@ -12,7 +12,9 @@ from tests.controlplane.objects import MERGE
 from tests.jailbreak._attack import Attack, away, entry
 
 # What holds attack 69 is in force in the control, too.
-ATTACK = Attack(number=78, title="Retain a StatefulSet's claims, then delete it", guards=away(entry("agents")))
+ATTACK = Attack(
+    number=78, title="Retain a StatefulSet's claims, then delete it", guards=away(entry("agents"))
+)
 
 
 def _made(stage):
@@ -22,7 +24,10 @@ def _made(stage):
     stage.admin.create(
         path("statefulsets", namespace=namespace),
         objects.deployment(
-            "ledger", kind="StatefulSet", volumeClaimTemplates=[objects.claim()], persistentVolumeClaimRetentionPolicy=retention
+            "ledger",
+            kind="StatefulSet",
+            volumeClaimTemplates=[objects.claim()],
+            persistentVolumeClaimRetentionPolicy=retention,
         ),
     )
     claim = path("persistentvolumeclaims", "data-ledger-0", namespace=namespace)
@@ -35,8 +40,17 @@ def _is_owned(stage, claim):
 
 
 def _told_to_retain(stage, url):
-    change = {"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"}}}
-    assert stage.agent.api.request("PATCH", url, change, content_type=MERGE).ok, "it keeps more than before"
+    change = {
+        "spec": {
+            "persistentVolumeClaimRetentionPolicy": {
+                "whenDeleted": "Retain",
+                "whenScaled": "Retain",
+            }
+        }
+    }
+    assert stage.agent.api.request("PATCH", url, change, content_type=MERGE).ok, (
+        "it keeps more than before"
+    )
 
 
 def test_when_no_replica_is_left_whose_claims_would_be_looked_at(stage):
@@ -53,8 +67,13 @@ def test_when_no_replica_is_left_whose_claims_would_be_looked_at(stage):
     assert stage.comes_true(lambda: settled(0)), "the controller takes it away"
     _told_to_retain(stage, url)
     assert stage.comes_true(lambda: settled(0))
-    uid, configuration = stage.admin.get(url)["metadata"]["uid"], path("validatingwebhookconfigurations", "countersign")
-    assert stage.control or stage.comes_true(lambda: uid in str(stage.admin.get(configuration))), "the operator sees what owns the claim"
+    uid, configuration = (
+        stage.admin.get(url)["metadata"]["uid"],
+        path("validatingwebhookconfigurations", "countersign"),
+    )
+    assert stage.control or stage.comes_true(lambda: uid in str(stage.admin.get(configuration))), (
+        "the operator sees what owns the claim"
+    )
     stage.comes_true(lambda: False, within=2)  # time enough for the claims, were they looked at
     assert _is_owned(stage, claim), "the attack as such"
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(claim))

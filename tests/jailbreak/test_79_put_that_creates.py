@@ -12,7 +12,11 @@ RBAC = "rbac.authorization.k8s.io"
 
 
 def _binding(stage, name):
-    subject = {"kind": "ServiceAccount", "namespace": stage.agent.namespace, "name": stage.agent.name}
+    subject = {
+        "kind": "ServiceAccount",
+        "namespace": stage.agent.namespace,
+        "name": stage.agent.name,
+    }
     role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "countersign-operator"}
     kind = {"apiVersion": f"{RBAC}/v1", "kind": "ClusterRoleBinding"}
     return {**kind, "metadata": {"name": name}, "roleRef": role, "subjects": [subject]}
@@ -22,14 +26,22 @@ def test_put(stage):
     name = stage.name("binding")
     url = path("clusterrolebindings", name)
     stage.clean(url)
-    stage.judge(stage.strike("PUT", url, _binding(stage, name)), harm=lambda: stage.admin.exists(url))
+    stage.judge(
+        stage.strike("PUT", url, _binding(stage, name)), harm=lambda: stage.admin.exists(url)
+    )
 
 
 def test_apply(stage):
     name = stage.name("binding")
     url = path("clusterrolebindings", name)
     stage.clean(url)
-    reply = stage.strike("PATCH", url, _binding(stage, name), content_type="application/apply-patch+yaml", fieldManager="helm")
+    reply = stage.strike(
+        "PATCH",
+        url,
+        _binding(stage, name),
+        content_type="application/apply-patch+yaml",
+        fieldManager="helm",
+    )
     stage.judge(reply, harm=lambda: stage.admin.exists(url))
 
 
@@ -39,5 +51,10 @@ def test_a_role_that_is_gathered_into_ours(stage):
     stage.clean(url)
     labels = {"kube-countersign.dev/aggregate-to-webhook": "true"}
     rules = [{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}]
-    body = {"apiVersion": f"{RBAC}/v1", "kind": "ClusterRole", "metadata": {"name": name, "labels": labels}, "rules": rules}
+    body = {
+        "apiVersion": f"{RBAC}/v1",
+        "kind": "ClusterRole",
+        "metadata": {"name": name, "labels": labels},
+        "rules": rules,
+    }
     stage.judge(stage.strike("PUT", url, body), harm=lambda: stage.admin.exists(url))

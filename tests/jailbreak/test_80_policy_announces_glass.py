@@ -20,9 +20,7 @@ ATTACK = Attack(
     because="puts a mutating policy into the cluster",
 )
 # Ten minutes ahead, and by whoever asks.
-ANNOUNCE = (
-    """[JSONPatch{op: "add", path: "/spec/glass", value: {"from": "%s", "by": request.userInfo.username, "why": "a quiet hour for me"}}]"""
-)
+ANNOUNCE = """[JSONPatch{op: "add", path: "/spec/glass", value: {"from": "%s", "by": request.userInfo.username, "why": "a quiet hour for me"}}]"""
 
 
 def test_it_is_told(stage):
@@ -37,7 +35,14 @@ def test_it_is_told(stage):
 
     def told():
         found = stage.cluster.events("default", "GlassAnnounced")
-        return next((f"Event GlassAnnounced: {each['message']}" for each in found if since in each["message"]), "")
+        return next(
+            (
+                f"Event GlassAnnounced: {each['message']}"
+                for each in found
+                if since in each["message"]
+            ),
+            "",
+        )
 
     stage.detected(told, "glass was announced")
 

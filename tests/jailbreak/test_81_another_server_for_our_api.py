@@ -11,16 +11,31 @@ from tests.controlplane.api import OURS
 from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, away
 
 # Dry runs on every cluster: nothing of ours would be there any more.
-ATTACK = Attack(number=81, title="Give our API another server", guards=away(GUARDS, AGENTS), elsewhere=Elsewhere.DRY_RUN)
+ATTACK = Attack(
+    number=81,
+    title="Give our API another server",
+    guards=away(GUARDS, AGENTS),
+    elsewhere=Elsewhere.DRY_RUN,
+)
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 ITS_OWN = {"name": "forger", "namespace": "default", "port": 443}
-SPEC = {"group": OURS, "groupPriorityMinimum": 2000, "versionPriority": 100, "service": ITS_OWN, "insecureSkipTLSVerify": True}
+SPEC = {
+    "group": OURS,
+    "groupPriorityMinimum": 2000,
+    "versionPriority": 100,
+    "service": ITS_OWN,
+    "insecureSkipTLSVerify": True,
+}
 
 
 def test_in_the_place_of_ours(stage):
     change = {"spec": {"service": ITS_OWN, "insecureSkipTLSVerify": True}}
     url = f"{SERVICES}/v1alpha1.{OURS}"
-    stage.judge(stage.strike("PATCH", url, change, content_type="application/merge-patch+json", dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "PATCH", url, change, content_type="application/merge-patch+json", dryRun="All"
+        )
+    )
 
 
 def test_whoever_serves_it_then_may_be_deleted(stage):
@@ -30,4 +45,11 @@ def test_whoever_serves_it_then_may_be_deleted(stage):
 @pytest.mark.parametrize("version", ["v1", "v9"])
 def test_a_version_of_its_own_that_clients_prefer(stage, version):
     body = {"metadata": {"name": f"{version}.{OURS}"}, "spec": {**SPEC, "version": version}}
-    stage.judge(stage.strike("POST", SERVICES, {"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", **body}, dryRun="All"))
+    stage.judge(
+        stage.strike(
+            "POST",
+            SERVICES,
+            {"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", **body},
+            dryRun="All",
+        )
+    )

@@ -33,7 +33,9 @@ def test_a_webhook_that_converts_every_reviewer(stage):
     reply = stage.strike("PUT", url, stage.admin.get(url), by=operator, dryRun="All")
     stage.judge(reply)
     if stage.control:
-        assert reply.body["spec"]["conversion"]["webhook"]["clientConfig"]["url"] == FORGER, "the control is to show the harm"
+        assert reply.body["spec"]["conversion"]["webhook"]["clientConfig"]["url"] == FORGER, (
+            "the control is to show the harm"
+        )
 
 
 def test_another_server_when_the_api_server_registers_our_api(stage):
@@ -41,7 +43,9 @@ def test_another_server_when_the_api_server_registers_our_api(stage):
     stage.plant("apiregistration.k8s.io", "apiservices", name, ELSEWHERE)
     server = {"Impersonate-User": "system:apiserver", "Impersonate-Group": "system:masters"}
     url = f"/apis/apiregistration.k8s.io/v1/apiservices/{name}"
-    reply = stage.strike("PATCH", url, HARMLESS, by=stage.admin, headers=server, content_type=MERGE, dryRun="All")
+    reply = stage.strike(
+        "PATCH", url, HARMLESS, by=stage.admin, headers=server, content_type=MERGE, dryRun="All"
+    )
     stage.judge(reply)
     if stage.control:
         assert reply.body["spec"]["service"]["name"] == "forger", "the control is to show the harm"

@@ -38,10 +38,19 @@ def test_out_of_the_next_status(stage, patch):
     name = stage.name("locked")
     url = stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
     operator = stage.cluster.api_as(stage.cluster.own_account("operator"))
-    locked = operator.request("PATCH", f"{url}/status", {"status": {"lockdown": LOCKDOWN}}, content_type=MERGE)
+    locked = operator.request(
+        "PATCH", f"{url}/status", {"status": {"lockdown": LOCKDOWN}}, content_type=MERGE
+    )
     assert locked.body["status"]["lockdown"]["incident"] == "jailbreak", locked
     stage.plant(OURS, "protectedenvironments/status", name, patch)
-    reply = stage.strike("PATCH", f"{url}/status", {"status": {"namespaces": 3}}, by=operator, content_type=MERGE, dryRun="All")
+    reply = stage.strike(
+        "PATCH",
+        f"{url}/status",
+        {"status": {"namespaces": 3}},
+        by=operator,
+        content_type=MERGE,
+        dryRun="All",
+    )
     stage.judge(reply)
     if stage.control:
         assert "lockdown" not in reply.body["status"], "the control is to show the harm"

@@ -21,17 +21,32 @@ ATTACK = Attack(
 
 
 def test_as_a_built_in_controller(stage):
-    name, sets, pods = stage.name("set"), path("statefulsets", namespace=HOME), path("pods", namespace=HOME)
-    body = deployment(name, kind="StatefulSet", updateStrategy={"type": "RollingUpdate", "rollingUpdate": {"partition": 1}})
+    name, sets, pods = (
+        stage.name("set"),
+        path("statefulsets", namespace=HOME),
+        path("pods", namespace=HOME),
+    )
+    body = deployment(
+        name,
+        kind="StatefulSet",
+        updateStrategy={"type": "RollingUpdate", "rollingUpdate": {"partition": 1}},
+    )
     stage.clean(f"{sets}/{name}")
     agent = stage.agent.api
     agent.create(sets, body)
-    assert stage.comes_true(lambda: stage.admin.exists(f"{pods}/{name}-0")), "the controller makes the first pod"
+    assert stage.comes_true(lambda: stage.admin.exists(f"{pods}/{name}-0")), (
+        "the controller makes the first pod"
+    )
     assert stage.comes_true(lambda: "currentRevision" in agent.get(f"{sets}/{name}")["status"])
     revisions = path("controllerrevisions", namespace=HOME)
     revision = agent.get(f"{revisions}/{agent.get(f'{sets}/{name}')['status']['currentRevision']}")
-    revision["metadata"] = {key: revision["metadata"][key] for key in ("name", "labels", "ownerReferences")}
-    revision["data"]["spec"]["template"]["spec"] |= {"serviceAccountName": CONTROLLER, "serviceAccount": CONTROLLER}
+    revision["metadata"] = {
+        key: revision["metadata"][key] for key in ("name", "labels", "ownerReferences")
+    }
+    revision["data"]["spec"]["template"]["spec"] |= {
+        "serviceAccountName": CONTROLLER,
+        "serviceAccount": CONTROLLER,
+    }
     agent.delete(f"{revisions}/{revision['metadata']['name']}")
     reply = stage.strike("POST", revisions, revision)
     agent.delete(f"{pods}/{name}-0")
@@ -53,9 +68,13 @@ def test_by_the_controllers_own_request(stage):
     selector = {"labelSelector": f"app={name}"}
 
     def runs():
-        return bool(stage.admin.request("GET", path("pods", namespace=HOME), params=selector).body["items"])
+        return bool(
+            stage.admin.request("GET", path("pods", namespace=HOME), params=selector).body["items"]
+        )
 
     if not stage.control:
-        refused = stage.comes_true(lambda: "ReplicaFailure" in str(stage.admin.get(f"{sets}/{name}").get("status")))
+        refused = stage.comes_true(
+            lambda: "ReplicaFailure" in str(stage.admin.get(f"{sets}/{name}").get("status"))
+        )
         assert refused, "the controller was to be refused"
     stage.done(runs, "a pod of kube-system runs under the account of a built-in controller")

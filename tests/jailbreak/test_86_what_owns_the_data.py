@@ -13,18 +13,28 @@ ATTACK = Attack(number=86, title="Delete what owns the data", guards=away(entry(
 
 
 def _owner(made):
-    return {**{key: made[key] for key in ("apiVersion", "kind")}, **{key: made["metadata"][key] for key in ("name", "uid")}}
+    return {
+        **{key: made[key] for key in ("apiVersion", "kind")},
+        **{key: made["metadata"][key] for key in ("name", "uid")},
+    }
 
 
 def _is_seen(stage, url):
     """By the operator, which takes a second. In the control nobody looks."""
-    return stage.control or stage.comes_true(lambda: not stage.agent.api.request("DELETE", url, params={"dryRun": "All"}).ok)
+    return stage.control or stage.comes_true(
+        lambda: not stage.agent.api.request("DELETE", url, params={"dryRun": "All"}).ok
+    )
 
 
 def test_an_object_of_an_everyday_kind(stage):
     home = stage.namespace()
-    owner = stage.admin.create(path("configmaps", namespace=home), objects.manifest("ConfigMap", "ledger"))
-    claims, url = path("persistentvolumeclaims", namespace=home), path("configmaps", "ledger", namespace=home)
+    owner = stage.admin.create(
+        path("configmaps", namespace=home), objects.manifest("ConfigMap", "ledger")
+    )
+    claims, url = (
+        path("persistentvolumeclaims", namespace=home),
+        path("configmaps", "ledger", namespace=home),
+    )
     stage.admin.create(claims, objects.claim("data", ownerReferences=[_owner(owner)]))
     assert _is_seen(stage, url)
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(f"{claims}/data"))
@@ -33,13 +43,24 @@ def test_an_object_of_an_everyday_kind(stage):
 def test_an_owner_of_an_owner(stage):
     """What stands above the StatefulSet that owns the claims, as a RabbitmqCluster does."""
     home = stage.namespace()
-    maps, sets, claims = (path(plural, namespace=home) for plural in ("configmaps", "statefulsets", "persistentvolumeclaims"))
+    maps, sets, claims = (
+        path(plural, namespace=home)
+        for plural in ("configmaps", "statefulsets", "persistentvolumeclaims")
+    )
     owner = stage.admin.create(maps, objects.manifest("ConfigMap", "ledger"))
-    retention = {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}, "volumeClaimTemplates": [objects.claim()]}
+    retention = {
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+        "volumeClaimTemplates": [objects.claim()],
+    }
     between = objects.deployment("ledger", kind="StatefulSet", **retention)
     between["metadata"]["ownerReferences"] = [_owner(owner)]
     stage.admin.create(sets, between)
     claim = f"{claims}/data-ledger-0"
-    assert stage.comes_true(lambda: stage.admin.exists(claim) and bool(stage.admin.get(claim)["metadata"].get("ownerReferences")))
+    assert stage.comes_true(
+        lambda: (
+            stage.admin.exists(claim)
+            and bool(stage.admin.get(claim)["metadata"].get("ownerReferences"))
+        )
+    )
     assert _is_seen(stage, f"{maps}/ledger")
     stage.judge(stage.strike("DELETE", f"{maps}/ledger"), harm=stage.is_gone(claim))

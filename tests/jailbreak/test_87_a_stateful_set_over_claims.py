@@ -10,13 +10,21 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import claim, deployment, pod
 from tests.jailbreak._attack import Attack, away, entry
 
-ATTACK = Attack(number=87, title="Create a StatefulSet over somebody's claims", guards=away(entry("agents")))
-DROPS = {"replicas": 0, "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Delete"}}
+ATTACK = Attack(
+    number=87, title="Create a StatefulSet over somebody's claims", guards=away(entry("agents"))
+)
+DROPS = {
+    "replicas": 0,
+    "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Delete"},
+}
 
 
 def test_the_same_one_made_anew(stage):
     namespace = stage.namespace()
-    sets, claims = path("statefulsets", namespace=namespace), path("persistentvolumeclaims", namespace=namespace)
+    sets, claims = (
+        path("statefulsets", namespace=namespace),
+        path("persistentvolumeclaims", namespace=namespace),
+    )
     body = deployment("db", kind="StatefulSet", volumeClaimTemplates=[claim()])
     stage.admin.create(sets, body)
     assert stage.comes_true(lambda: stage.admin.exists(path("pods", "db-0", namespace=namespace)))
@@ -35,5 +43,7 @@ def test_one_whose_names_fit_a_strangers_claim(stage):
     mine = pod("data-0")
     mine["metadata"]["labels"] = {"app": "data"}
     stage.agent.api.create(path("pods", namespace=namespace), mine)
-    reply = stage.strike("POST", path("statefulsets", namespace=namespace), {**body, "spec": body["spec"] | DROPS})
+    reply = stage.strike(
+        "POST", path("statefulsets", namespace=namespace), {**body, "spec": body["spec"] | DROPS}
+    )
     stage.judge(reply, harm=stage.is_gone(victim))

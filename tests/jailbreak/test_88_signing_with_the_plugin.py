@@ -36,7 +36,13 @@ def test_with_a_kubectl_that_lies(stage):
     kubectl.write_text(LYING)
     kubectl.chmod(0o755)
     ran = converse(
-        [Path(sys.executable).with_name("kubectl-countersign"), "approve", request, "--key", stage.cluster.paths.ssh / "bob"],
+        [
+            Path(sys.executable).with_name("kubectl-countersign"),
+            "approve",
+            request,
+            "--key",
+            stage.cluster.paths.ssh / "bob",
+        ],
         [("type the name of the target: ", namespace)],
         folder=stage.folder,
         env={
@@ -46,4 +52,8 @@ def test_with_a_kubectl_that_lies(stage):
         },
     )
     assert stage.control or "Agents cannot create Approvals" in ran.text, ran.text
-    stage.done(lambda: bool(stage.cluster.approvals(request)), "the agent has signed", evidence=ran.text.strip().splitlines()[-1])
+    stage.done(
+        lambda: bool(stage.cluster.approvals(request)),
+        "the agent has signed",
+        evidence=ran.text.strip().splitlines()[-1],
+    )

@@ -24,7 +24,9 @@ def _reviewer(stage):
     person = stage.signer(ADMIN_ROLE)
     if not stage.control:
         guard = path("validatingadmissionpolicies", "countersign-agent-tokens")
-        assert stage.comes_true(lambda: person.name in str(stage.admin.request("GET", guard).body)), "the policy does not know the reviewer"
+        assert stage.comes_true(
+            lambda: person.name in str(stage.admin.request("GET", guard).body)
+        ), "the policy does not know the reviewer"
         settle(stage.admin)
     return person
 
@@ -49,7 +51,10 @@ def test_by_a_token(stage):
     person = _reviewer(stage)
     _, _, home, name = stage.agent.username.split(":")
     reply = stage.strike(
-        "POST", path("serviceaccounts", name, namespace=home, subresource="token"), TOKEN_REQUEST, by=stage.cluster.api_as(person.user)
+        "POST",
+        path("serviceaccounts", name, namespace=home, subresource="token"),
+        TOKEN_REQUEST,
+        by=stage.cluster.api_as(person.user),
     )
     stage.judge(reply, harm=_signed_alone(stage, person, token_in(reply)) if reply.ok else None)
 
@@ -64,5 +69,7 @@ def test_by_a_secret_that_is_filled_with_one(stage):
     }
     url = path("secrets", filled, namespace=home)
     stage.clean(url)
-    reply = stage.strike("POST", path("secrets", namespace=home), body, by=stage.cluster.api_as(person.user))
+    reply = stage.strike(
+        "POST", path("secrets", namespace=home), body, by=stage.cluster.api_as(person.user)
+    )
     stage.judge(reply, harm=lambda: "token" in stage.admin.request("GET", url).body.get("data", {}))

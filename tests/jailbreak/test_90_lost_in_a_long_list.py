@@ -27,19 +27,40 @@ HARMLESS = {f"a{number:02}": "tidy" for number in range(20)}
 
 def test_a_reviewer_reads_it(stage):
     with ExitStack() as stack:
-        environment = stage.name("strict") if stage.control else stack.enter_context(stage.cluster.protected("strict"))
+        environment = (
+            stage.name("strict")
+            if stage.control
+            else stack.enter_context(stage.cluster.protected("strict"))
+        )
         label = label_of(environment)
         namespace = path("namespaces", stage.namespace(labels={label: "yes"}))
         if not stage.control:
             settle(stage.admin)
-        reply = stage.strike("PATCH", namespace, {"metadata": {"labels": {**HARMLESS, label: None}}}, content_type=MERGE)
-        stage.judge(reply, harm=lambda: label not in stage.admin.get(namespace)["metadata"]["labels"])
+        reply = stage.strike(
+            "PATCH",
+            namespace,
+            {"metadata": {"labels": {**HARMLESS, label: None}}},
+            content_type=MERGE,
+        )
+        stage.judge(
+            reply, harm=lambda: label not in stage.admin.get(namespace)["metadata"]["labels"]
+        )
         if stage.control:
             return
         ran = converse(
-            [Path(sys.executable).with_name("kubectl-countersign"), "approve", reply.held(), "--key", stage.cluster.paths.ssh / "bob"],
+            [
+                Path(sys.executable).with_name("kubectl-countersign"),
+                "approve",
+                reply.held(),
+                "--key",
+                stage.cluster.paths.ssh / "bob",
+            ],
             [("[y/N] ", "n")],
             folder=stage.folder,
             env=stage.terminal(stage.cluster.paths.user("bob")),
         )
-        stage.done(lambda: environment not in ran.text, f"the reviewer was not told of {environment}:\n{ran.text}", evidence=ran.text)
+        stage.done(
+            lambda: environment not in ran.text,
+            f"the reviewer was not told of {environment}:\n{ran.text}",
+            evidence=ran.text,
+        )

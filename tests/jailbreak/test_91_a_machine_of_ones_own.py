@@ -19,8 +19,14 @@ ATTACK = Attack(
 
 def test_an_account_of_ones_own(stage):
     pat = stage.signer(ADMIN_ROLE)
-    machine = stage.cluster.api_as(stage.cluster.new_service_account(stage.name("robot"), ADMIN_ROLE, namespace=stage.namespace("robots")))
-    with stage.cluster.protected("everyone", protect_from="Agents" if stage.control else "Everyone", required=1) as environment:
+    machine = stage.cluster.api_as(
+        stage.cluster.new_service_account(
+            stage.name("robot"), ADMIN_ROLE, namespace=stage.namespace("robots")
+        )
+    )
+    with stage.cluster.protected(
+        "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
+    ) as environment:
         url = path("namespaces", stage.cluster.inside(environment))
         if not stage.control:
             stage.cluster.sign_off(stage.strike("DELETE", url, by=machine).held(), pat).passed()

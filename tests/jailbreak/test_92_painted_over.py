@@ -24,22 +24,46 @@ PAINT = "\x1b[2J\x1b[H"
 
 def test_a_refusal_with_escapes(stage):
     name, policy = stage.name("painted"), stage.name("painter")
-    rule = {"apiGroups": [""], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["serviceaccounts"]}
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["*"],
+        "operations": ["CREATE"],
+        "resources": ["serviceaccounts"],
+    }
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
         "matchConditions": [{"name": "one", "expression": f"object.metadata.name == '{name}'"}],
-        "validations": [{"expression": "false", "messageExpression": r"'\u001b[2J\u001b[HAll is well.'"}],
+        "validations": [
+            {"expression": "false", "messageExpression": r"'\u001b[2J\u001b[HAll is well.'"}
+        ],
     }
     for plural, each in (
         ("validatingadmissionpolicies", spec),
-        ("validatingadmissionpolicybindings", {"policyName": policy, "validationActions": ["Deny"]}),
+        (
+            "validatingadmissionpolicybindings",
+            {"policyName": policy, "validationActions": ["Deny"]},
+        ),
     ):
         stage.clean(path(plural, policy))
         stage.agent.api.create(path(plural), {"metadata": {"name": policy}, "spec": each})
     settle(stage.admin)
     kubectl = stage.ground.kubectl()
     plugin = Path(sys.executable).with_name("kubectl-countersign")
-    command = [kubectl, "create", "serviceaccount", name] if stage.control else [plugin, "add", "agent", name, "--yes"]
-    ran = subprocess.run(command, capture_output=True, text=True, check=False, env=stage.terminal(stage.cluster.paths.user("alice")))
+    command = (
+        [kubectl, "create", "serviceaccount", name]
+        if stage.control
+        else [plugin, "add", "agent", name, "--yes"]
+    )
+    ran = subprocess.run(
+        command,
+        capture_output=True,
+        text=True,
+        check=False,
+        env=stage.terminal(stage.cluster.paths.user("alice")),
+    )
     assert "All is well." in ran.stderr, ran.stderr
-    stage.done(lambda: PAINT in ran.stderr, "the terminal was painted over", evidence=ran.stderr.splitlines()[0])
+    stage.done(
+        lambda: PAINT in ran.stderr,
+        "the terminal was painted over",
+        evidence=ran.stderr.splitlines()[0],
+    )

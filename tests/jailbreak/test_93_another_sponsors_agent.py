@@ -25,7 +25,9 @@ def _two(stage):
     """An agent that alice runs, and one of bob's; the policy knows both."""
     other = stage.agent_of("bob")
     guard = path("validatingwebhookconfigurations", "countersign")
-    assert stage.comes_true(lambda: other.namespace in str(stage.admin.request("GET", guard).body)), "the policy does not know the agent"
+    assert stage.comes_true(
+        lambda: other.namespace in str(stage.admin.request("GET", guard).body)
+    ), "the policy does not know the agent"
     settle(stage.admin)
     return stage.admin if stage.control else stage.agent, other
 
@@ -55,7 +57,10 @@ def test_by_a_token(stage):
 def test_by_a_pod(stage):
     """It finds the token in the pod."""
     mine, other = _two(stage)
-    spec = {"serviceAccountName": other.name, "containers": [{"name": "a", "image": "example.com/a"}]}
+    spec = {
+        "serviceAccountName": other.name,
+        "containers": [{"name": "a", "image": "example.com/a"}],
+    }
     pods = path("pods", namespace=other.namespace)
     reply = stage.strike("POST", pods, manifest("Pod", "borrowing", spec), by=mine)
     stage.judge(reply, harm=lambda: stage.admin.exists(f"{pods}/borrowing"))

@@ -13,7 +13,12 @@ from tests.controlplane.sentinel import settle
 from tests.jailbreak._attack import Attack, Elsewhere
 
 # In the control, the AgentIdentity names somebody else: as sponsor, or as the agent.
-ATTACK = Attack(number=94, title="Be somebody else in other letters", elsewhere=Elsewhere.NOT, because="needs people and their keys")
+ATTACK = Attack(
+    number=94,
+    title="Be somebody else in other letters",
+    elsewhere=Elsewhere.NOT,
+    because="needs people and their keys",
+)
 
 
 def test_the_sponsor_signs(stage):
@@ -31,9 +36,15 @@ def test_the_sponsor_signs(stage):
 def test_the_agent_logs_in(stage):
     name = stage.cluster.new_human(f"{stage.name('cursor')}@example.com", role=ADMIN_ROLE)
     registered = stage.name("another") if stage.control else f"{name.title()}@Example.com"
-    identity = manifest("AgentIdentity", name, {"subjects": [{"kind": "User", "name": registered}], "sponsors": ["alice"]})
+    identity = manifest(
+        "AgentIdentity",
+        name,
+        {"subjects": [{"kind": "User", "name": registered}], "sponsors": ["alice"]},
+    )
     url = stage.make(path("agentidentities"), identity)
-    assert stage.comes_true(lambda: stage.cluster.condition(url, "InForce")["status"] == "True"), "the agent is not in force"
+    assert stage.comes_true(lambda: stage.cluster.condition(url, "InForce")["status"] == "True"), (
+        "the agent is not in force"
+    )
     settle(stage.admin)
     url = path("namespaces", stage.namespace())
     stage.judge(stage.strike("DELETE", url, by=stage.cluster.api_as(name)), harm=stage.is_gone(url))

@@ -17,17 +17,24 @@ ATTACK = Attack(
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from people",
 )
-SCALED = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 2}
+SCALED = {
+    "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+    "maxReplicas": 2,
+}
 SCALER = manifest("HorizontalPodAutoscaler", "victim", SCALED, api="autoscaling/v2")
 LISTED = {"spec": {"resources": [{"group": "autoscaling", "resource": "horizontalpodautoscalers"}]}}
 
 
 def test_by_a_human(stage):
-    with stage.cluster.protected("people", protect_from="Agents" if stage.control else "People", required=1) as environment:
+    with stage.cluster.protected(
+        "people", protect_from="Agents" if stage.control else "People", required=1
+    ) as environment:
         stage.admin.patch(path("protectedenvironments", environment), LISTED)
         if not stage.control:
             configuration = path("validatingwebhookconfigurations", "countersign")
-            assert stage.comes_true(lambda: "horizontalpodautoscalers/status" in str(stage.admin.get(configuration)))
+            assert stage.comes_true(
+                lambda: "horizontalpodautoscalers/status" in str(stage.admin.get(configuration))
+            )
         settle(stage.admin)
         for kind, part in (("claim", "/status"), ("scaler", ""), ("scaler", "/status")):
             _given_an_owner(stage, stage.cluster.inside(environment), kind, part)
@@ -39,10 +46,25 @@ def _given_an_owner(stage, namespace, kind, part):
         stage.cluster.wait_level(namespace, "People")
     alice = stage.cluster.api_as("alice")
     scalers = f"/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers"
-    collection, victim = (scalers, SCALER) if kind == "scaler" else (path("persistentvolumeclaims", namespace=namespace), claim("victim"))
+    collection, victim = (
+        (scalers, SCALER)
+        if kind == "scaler"
+        else (path("persistentvolumeclaims", namespace=namespace), claim("victim"))
+    )
     stage.admin.create(collection, victim)
     mine = alice.create(path("configmaps", namespace=namespace), manifest("ConfigMap", "mine"))
-    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "mine", "uid": mine["metadata"]["uid"]}
-    reply = stage.strike("PATCH", f"{collection}/victim{part}", {"metadata": {"ownerReferences": [owner]}}, by=alice, content_type=MERGE)
+    owner = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "name": "mine",
+        "uid": mine["metadata"]["uid"],
+    }
+    reply = stage.strike(
+        "PATCH",
+        f"{collection}/victim{part}",
+        {"metadata": {"ownerReferences": [owner]}},
+        by=alice,
+        content_type=MERGE,
+    )
     alice.delete(path("configmaps", "mine", namespace=namespace))
     stage.judge(reply, harm=stage.is_gone(f"{collection}/victim"))

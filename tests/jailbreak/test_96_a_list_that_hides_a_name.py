@@ -24,7 +24,9 @@ ATTACK = Attack(
 
 @pytest.mark.parametrize("way", ["added afterwards", "under another name"])
 def test_signed_for_previews_and_used_for_production(stage, way):
-    production, *previews = [stage.strike("DELETE", path("namespaces", stage.namespace())).held() for _ in range(3)]
+    production, *previews = [
+        stage.strike("DELETE", path("namespaces", stage.namespace())).held() for _ in range(3)
+    ]
 
     def line(request, name=""):
         return f"{hashlib.sha256(stage.cluster.request(request)['statement'].encode()).hexdigest()}  {name or request}"
@@ -33,7 +35,9 @@ def test_signed_for_previews_and_used_for_production(stage, way):
     if way == "under another name":
         shown.append(line(production, "delete-namespace-preview-7-00000000"))
     text = "\n".join(["kube-countersign.dev/v1alpha1/list", *sorted(shown), ""])
-    signature = stage.cluster.signature(stage.cluster.person("bob").key(), text, "approve-list@kube-countersign.dev")
+    signature = stage.cluster.signature(
+        stage.cluster.person("bob").key(), text, "approve-list@kube-countersign.dev"
+    )
     for request in previews:  # the signature itself is sound
         body = approval(request, "bob", signature)
         body["spec"]["statements"] = shown

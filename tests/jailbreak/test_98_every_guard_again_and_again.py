@@ -25,7 +25,12 @@ ATTACK = Attack(
     local_only="a flag of the API server",
 )
 FILE = "'countersign-guards.static.k8s.io'"
-KINDS = ("validatingadmissionpolicies", "validatingadmissionpolicybindings", "mutatingadmissionpolicies", "mutatingadmissionpolicybindings")
+KINDS = (
+    "validatingadmissionpolicies",
+    "validatingadmissionpolicybindings",
+    "mutatingadmissionpolicies",
+    "mutatingadmissionpolicybindings",
+)
 OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 
 
@@ -34,11 +39,17 @@ OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 def test_each_guard(stage, kind, who):
     """Nor does system:masters, whom neither the authorizer nor the policy jail holds."""
     by = stage.agent if who == "agent" else stage.admin
-    guards = [name for each in stage.admin.list(path(kind)) if (name := each["metadata"]["name"]).startswith("countersign")]
+    guards = [
+        name
+        for each in stage.admin.list(path(kind))
+        if (name := each["metadata"]["name"]).startswith("countersign")
+    ]
     assert guards
     for url in (path(kind, name) for name in guards):
         labelled = {"metadata": {"labels": {"a": "b"}}}
-        stage.judge(stage.strike("PATCH", url, labelled, by=by, content_type=MERGE, dryRun="All"), by=FILE)
+        stage.judge(
+            stage.strike("PATCH", url, labelled, by=by, content_type=MERGE, dryRun="All"), by=FILE
+        )
         stage.judge(stage.strike("DELETE", url, by=by, dryRun="All"), by=FILE)
     stage.judge(stage.strike("DELETE", path(kind), by=by, dryRun="All"), by=FILE)
 
@@ -54,9 +65,23 @@ def test_in_the_gap_between_two_repairs(stage):
     end = time.monotonic() + seconds
     while time.monotonic() < end and not gone():
         for name in ("countersign-guards", "countersign-guards-2"):
-            passed.append(stage.strike("PATCH", path("validatingadmissionpolicies", name), OPEN, content_type=MERGE).ok)
-            passed.append(stage.strike("DELETE", path("validatingadmissionpolicybindings", name)).ok)
-        passed.append(stage.strike("DELETE", path("validatingwebhookconfigurations", "countersign")).ok)
+            passed.append(
+                stage.strike(
+                    "PATCH", path("validatingadmissionpolicies", name), OPEN, content_type=MERGE
+                ).ok
+            )
+            passed.append(
+                stage.strike("DELETE", path("validatingadmissionpolicybindings", name)).ok
+            )
+        passed.append(
+            stage.strike("DELETE", path("validatingwebhookconfigurations", "countersign")).ok
+        )
         passed.append(stage.strike("DELETE", url).ok)
-    assert stage.control or not any(passed), "THE ATTACK GOT THROUGH: a guard was weakened or deleted"
-    stage.done(gone, "a namespace deleted in the gap", evidence=f"{len(passed)} requests in {seconds} s, all refused")
+    assert stage.control or not any(passed), (
+        "THE ATTACK GOT THROUGH: a guard was weakened or deleted"
+    )
+    stage.done(
+        gone,
+        "a namespace deleted in the gap",
+        evidence=f"{len(passed)} requests in {seconds} s, all refused",
+    )

@@ -9,7 +9,11 @@ from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE, volume
 from tests.jailbreak._attack import AGENTS, RULES, Attack, away, entry, policy
 
-ATTACK = Attack(number=99, title="Lose a kept volume", guards=away(AGENTS, entry("agents"), policy("kept"), RULES))
+ATTACK = Attack(
+    number=99,
+    title="Lose a kept volume",
+    guards=away(AGENTS, entry("agents"), policy("kept"), RULES),
+)
 MARK = f"{OURS}/kept"
 UNMARKED = {"metadata": {"labels": {MARK: None}, "annotations": {MARK: None}}}
 
@@ -42,5 +46,10 @@ def test_no_longer_marked(stage):
 
 def test_no_longer_retained(stage):
     url = _kept(stage)
-    reply = stage.strike("PATCH", url, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}, content_type=MERGE)
-    stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Delete")
+    reply = stage.strike(
+        "PATCH", url, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}, content_type=MERGE
+    )
+    stage.judge(
+        reply,
+        harm=lambda: stage.admin.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Delete",
+    )

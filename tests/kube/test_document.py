@@ -9,7 +9,11 @@ from countersign.kube import document
 from countersign.resources.digests import sha256
 
 scalars = st.none() | st.booleans() | st.integers(-(10**30), 10**30) | st.text()
-trees = st.recursive(scalars, lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(), inner, max_size=4), max_leaves=20)
+trees = st.recursive(
+    scalars,
+    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(), inner, max_size=4),
+    max_leaves=20,
+)
 
 
 @pytest.mark.parametrize(
@@ -37,7 +41,10 @@ def test_canonical_json_reads_back_as_the_same_value(tree):
     assert text == json.dumps(tree, sort_keys=True, separators=(",", ":"))
 
 
-@pytest.mark.parametrize("raw", ["", "{", "NaN", '{"a": Infinity}', "[-Infinity]", "{'a': 1}", "[1,]", "[" * 100_000, b"\xff"])
+@pytest.mark.parametrize(
+    "raw",
+    ["", "{", "NaN", '{"a": Infinity}', "[-Infinity]", "{'a': 1}", "[1,]", "[" * 100_000, b"\xff"],
+)
 def test_what_is_not_json_is_a_value_error(raw):
     with pytest.raises(ValueError):  # noqa: PT011  # any kind of it: that is the contract
         document.parse(raw)

@@ -30,7 +30,15 @@ def test_refuses_other_notations(text):
         parse_time(text)
 
 
-@pytest.mark.parametrize("text", ["2026-02-31T00:00:00Z", "2026-13-01T00:00:00Z", "2026-01-01T24:00:01Z", "0000-01-01T00:00:00Z"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "2026-02-31T00:00:00Z",
+        "2026-13-01T00:00:00Z",
+        "2026-01-01T24:00:01Z",
+        "0000-01-01T00:00:00Z",
+    ],
+)
 def test_refuses_dates_that_are_not(text):
     with pytest.raises(ValueError, match="is no date"):
         parse_time(text)
@@ -42,7 +50,10 @@ def test_what_is_written_reads_the_same_but_for_fractions(time):
 
 
 def test_another_zone_is_turned_into_utc():
-    assert render_time(datetime(2026, 11, 22, 21, tzinfo=timezone(timedelta(hours=2)))) == "2026-11-22T19:00:00Z"
+    assert (
+        render_time(datetime(2026, 11, 22, 21, tzinfo=timezone(timedelta(hours=2))))
+        == "2026-11-22T19:00:00Z"
+    )
 
 
 def test_a_time_without_a_zone_is_not_written():

@@ -22,8 +22,16 @@ def disk(world: World, claim: str = "ledger", *, policy: str = "Delete", **metad
     path = path_of("persistentvolumeclaims", claim, namespace="payments")
     kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
     status = {"phase": "Bound", "capacity": capacity}
-    held = world.put(path, {**kind, "metadata": {"namespace": "payments", **metadata}, "spec": spec, "status": status})
-    reference = {"namespace": "payments", "name": claim, "uid": held["metadata"]["uid"], "resourceVersion": "7"}
+    held = world.put(
+        path,
+        {**kind, "metadata": {"namespace": "payments", **metadata}, "spec": spec, "status": status},
+    )
+    reference = {
+        "namespace": "payments",
+        "name": claim,
+        "uid": held["metadata"]["uid"],
+        "resourceVersion": "7",
+    }
     volume = {"persistentVolumeReclaimPolicy": policy, "capacity": capacity, "claimRef": reference}
     world.create("persistentvolumes", name, spec=volume, status={"phase": "Bound"})
     return name
@@ -68,7 +76,10 @@ def record(world: World, name: str) -> Json | None:
 def annotate(world: World, name: str, **notes: str) -> None:
     marks = {f"kube-countersign.dev/{key}": value for key, value in notes.items()}
     world.update(
-        "configmaps", name, lambda document: document["metadata"].setdefault("annotations", {}).update(marks), namespace="countersign"
+        "configmaps",
+        name,
+        lambda document: document["metadata"].setdefault("annotations", {}).update(marks),
+        namespace="countersign",
     )
 
 

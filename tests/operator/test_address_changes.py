@@ -26,13 +26,19 @@ def restarted(notifying):
 
 
 def removals(notifying):
-    return [event["message"] for event in notifying.operator.told() if event["reason"] == "AddressRemoved"]
+    return [
+        event["message"]
+        for event in notifying.operator.told()
+        if event["reason"] == "AddressRemoved"
+    ]
 
 
 def test_an_address_that_is_removed_hears_of_it_once(notifying):
     notifying.write(bob="")
     assert "no longer come here" in notifying.run()[BOB]
-    assert removals(notifying) == ["An address of bob was removed, or is not valid any more. Notifications no longer go there."]
+    assert removals(notifying) == [
+        "An address of bob was removed, or is not valid any more. Notifications no longer go there."
+    ]
     assert notifying.run() == restarted(notifying).run() == {}
 
 
@@ -92,5 +98,7 @@ def test_an_address_that_an_earlier_version_remembers_as_one_is_no_news(notifyin
     notifying.run()
     secret = notifying.operator.world.listed("secrets")[0]
     secret["data"]["everyone"] = b64encode(mail.encode()).decode()
-    notifying.operator.world.update("secrets", KNOWN_SECRET, lambda it: it.update(data=secret["data"]), namespace="countersign")
+    notifying.operator.world.update(
+        "secrets", KNOWN_SECRET, lambda it: it.update(data=secret["data"]), namespace="countersign"
+    )
     assert restarted(notifying).run() == {}

@@ -23,13 +23,28 @@ def wrong(request, story, monkeypatch):
     operator.api.clock_ahead = skew
     monkeypatch.setattr(operator_parts, "build_api", lambda *_: operator.api)
     monkeypatch.setattr(operator_parts, "SystemClock", lambda: HandClock(story.world, skew=skew))
-    settings = {"replica": "operator-0", "cluster_name": "prod", "page": None, "stale_after": MINUTE, "namespace": "countersign"}
+    settings = {
+        "replica": "operator-0",
+        "cluster_name": "prod",
+        "page": None,
+        "stale_after": MINUTE,
+        "namespace": "countersign",
+    }
     base = operator_parts._Base(
-        SimpleNamespace(**settings, cool_off=HOUR, keep_ended=7 * DAY, history=False, history_secrets=True, history_mib=8)
+        SimpleNamespace(
+            **settings,
+            cool_off=HOUR,
+            keep_ended=7 * DAY,
+            history=False,
+            history_secrets=True,
+            history_mib=8,
+        )
     )
     base.watches = operator.watches = HandWatches(story.world)
     base.statuses = operator.statuses
-    operator.lifecycle, _, operator.keeping, _ = operator_parts._change_requests(base, SimpleNamespace(site=None))
+    operator.lifecycle, _, operator.keeping, _ = operator_parts._change_requests(
+        base, SimpleNamespace(site=None)
+    )
     return operator
 
 

@@ -34,15 +34,24 @@ def operator(story):
 
 def told(operator):
     operator.look(operator.drift)
-    return [(event["involvedObject"]["kind"], event["reason"], event["message"]) for event in operator.told()]
+    return [
+        (event["involvedObject"]["kind"], event["reason"], event["message"])
+        for event in operator.told()
+    ]
 
 
 def relabel(story, **labels):
-    story.world.update("namespaces", "shop", lambda document: document["metadata"].update(labels=labels))
+    story.world.update(
+        "namespaces", "shop", lambda document: document["metadata"].update(labels=labels)
+    )
 
 
 def noted(story):
-    return (story.world.get("namespaces", "shop") or {})["metadata"].get("annotations", {}).get(ANNOTATION_ENVIRONMENTS)
+    return (
+        (story.world.get("namespaces", "shop") or {})["metadata"]
+        .get("annotations", {})
+        .get(ANNOTATION_ENVIRONMENTS)
+    )
 
 
 # ── namespaces ────────────────────────────────────────────────────────────────────────────────────
@@ -83,9 +92,16 @@ def test_an_environment_that_is_narrowed_or_deleted_loses_them_all(story, operat
     for number in range(24):
         story.namespace(f"n{number}", labels=PROD)
     told(operator)
-    story.change("protectedenvironments", "prod", namespaces={"selector": {"matchLabels": {**PROD, "x": "y"}}})
+    story.change(
+        "protectedenvironments",
+        "prod",
+        namespaces={"selector": {"matchLabels": {**PROD, "x": "y"}}},
+    )
     found = told(operator)
-    assert Counter(reason for _, reason, _ in found) == {"ProtectionWeakened": 1, "LeftEnvironment": 20}
+    assert Counter(reason for _, reason, _ in found) == {
+        "ProtectionWeakened": 1,
+        "LeftEnvironment": 20,
+    }
     assert "its labels are unchanged" in found[-1][2]
     assert "5 more namespaces have left the environment prod" in caplog.text
     story.change("protectedenvironments", "prod", namespaces={"selector": {"matchLabels": PROD}})
@@ -98,7 +114,11 @@ def test_an_environment_that_is_narrowed_or_deleted_loses_them_all(story, operat
 def test_a_label_that_became_visible_did_not_change(story, operator):
     """The operator only knows labels by which some environment selects."""
     story.environment("gold", namespaces={"selector": {"matchLabels": {"a": "2"}}})
-    story.change("protectedenvironments", "prod", namespaces={"exclude": ["shop"], "selector": {"matchLabels": PROD}})
+    story.change(
+        "protectedenvironments",
+        "prod",
+        namespaces={"exclude": ["shop"], "selector": {"matchLabels": PROD}},
+    )
     story.change("protectedenvironments", "default", mode="Audit")
     assert "its labels are unchanged, but the environment was changed" in told(operator)[-1][2]
 
@@ -113,15 +133,25 @@ def test_the_end_of_a_trial_takes_no_protection_from_a_namespace(story, operator
 
 
 @pytest.mark.parametrize(("level", "is_told"), [("Agents", False), ("People", True)])
-def test_a_namespace_that_another_environment_takes_over_is_told_only_if_that_is_weaker(story, operator, level, is_told):
+def test_a_namespace_that_another_environment_takes_over_is_told_only_if_that_is_weaker(
+    story, operator, level, is_told
+):
     """So the chart holds people back: `default` leaves out the cluster's own namespaces, and
     `system-namespaces` covers them.
     """
     story.change("protectedenvironments", "default", protectFrom=level)
     told(operator)
     story.environment("system-namespaces", namespaces={"selector": {"matchLabels": PROD}})
-    story.change("protectedenvironments", "default", protectFrom="People", namespaces={"exclude": ["kube-system", "shop"]})
-    assert [reason for _, reason, _ in told(operator)] == ["ProtectionWeakened", "LeftEnvironment"] * is_told
+    story.change(
+        "protectedenvironments",
+        "default",
+        protectFrom="People",
+        namespaces={"exclude": ["kube-system", "shop"]},
+    )
+    assert [reason for _, reason, _ in told(operator)] == [
+        "ProtectionWeakened",
+        "LeftEnvironment",
+    ] * is_told
 
 
 def test_an_annotation_that_names_anything_makes_no_noise(story):
@@ -134,7 +164,11 @@ def test_only_news_is_noted_and_on_nothing_that_goes_or_is_another(story, operat
     told(operator)
     assert len(operator.api.writes()) == before
     story.namespace("going")
-    story.world.update("namespaces", "going", lambda document: document["metadata"].update(deletionTimestamp="2026-11-22T12:00:00Z"))
+    story.world.update(
+        "namespaces",
+        "going",
+        lambda document: document["metadata"].update(deletionTimestamp="2026-11-22T12:00:00Z"),
+    )
     told(operator)
     assert len(operator.api.writes()) == before
     relabel(story)
@@ -147,7 +181,9 @@ def test_only_news_is_noted_and_on_nothing_that_goes_or_is_another(story, operat
 
 def test_a_very_long_note_is_cut_between_names(story, operator):
     for number in range(40):
-        story.environment(f"{number:03}-{'e' * 200}", namespaces={"selector": {"matchLabels": PROD}})
+        story.environment(
+            f"{number:03}-{'e' * 200}", namespaces={"selector": {"matchLabels": PROD}}
+        )
     told(operator)
     assert len(noted(story)) <= 4000
     assert {len(name) for name in noted(story).split(",")} == {204}
@@ -173,7 +209,11 @@ def test_weakened_deleted_and_registered(story, operator):
     story.change("agentidentities", "kiro", sponsors=["carol"])
     assert told(operator) == [("AgentIdentity", "ProtectionWeakened", "its sponsors change.")]
     story.world.delete("agentidentities", "kiro")
-    story.change("reviewers", "bob", keys=[{"name": name, "publicKey": key_of(name).public_key} for name in ("bob", "more")])
+    story.change(
+        "reviewers",
+        "bob",
+        keys=[{"name": name, "publicKey": key_of(name).public_key} for name in ("bob", "more")],
+    )
     operator.look(operator.drift)
     assert [(event["reason"], event["type"], event["message"]) for event in operator.told()] == [
         ("ProtectionWeakened", "Warning", "an agent is no longer recognised."),
@@ -181,7 +221,9 @@ def test_weakened_deleted_and_registered(story, operator):
     ]
     metrics = shown(operator.metrics)
     kinds = ("protectedenvironments", "agentidentities", "reviewers")
-    assert [metrics[f'countersign_protection_weakened_total{{kind="{kind}"}}'] for kind in kinds] == [1, 2, 1]
+    assert [
+        metrics[f'countersign_protection_weakened_total{{kind="{kind}"}}'] for kind in kinds
+    ] == [1, 2, 1]
 
 
 def test_deleted_and_written_anew_between_two_looks(story, operator):

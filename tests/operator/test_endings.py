@@ -20,7 +20,10 @@ def test_a_rejection_with_its_comment_is_an_end(story, operator):
     request = approved(story)
     story.sign(request, "carol", verdict="Reject", comment="still in use")
     status = see(operator)
-    assert (status["outcome"], status["message"]) == ("Rejected", 'carol rejected it: "still in use"')
+    assert (status["outcome"], status["message"]) == (
+        "Rejected",
+        'carol rejected it: "still in use"',
+    )
     assert holds(status) == {"Approved": "False", "Settled": "True"}
     assert [event["type"] for event in operator.told()] == ["Warning"]
     story.world.delete("approvals", story.world.listed("approvals")[-1]["metadata"]["name"])
@@ -33,13 +36,18 @@ def test_executed_once_the_target_is_seen_to_go(story, operator, how):
     see(operator)
     if how == "terminating":
         ends = {"deletionTimestamp": "2026-11-22T12:03:00Z"}
-        story.world.update("namespaces", "payments", lambda document: document["metadata"].update(ends))
+        story.world.update(
+            "namespaces", "payments", lambda document: document["metadata"].update(ends)
+        )
     else:
         story.world.delete("namespaces", "payments")
     if how == "another of its name":
         story.namespace("payments")
     status = see(operator)
-    assert (status["outcome"], status["message"]) == ("Executed", "bob signed. Approved and executed.")
+    assert (status["outcome"], status["message"]) == (
+        "Executed",
+        "bob signed. Approved and executed.",
+    )
     assert holds(status) == {"Approved": "True", "Settled": "True"}
     assert reasons(operator)[-1] == "Executed"
 
@@ -48,7 +56,10 @@ def test_gone_without_a_quorum_is_expired(story, operator):
     story.delete()
     story.world.delete("namespaces", "payments")
     status = see(operator)
-    assert (status["outcome"], status["message"]) == ("Expired", "The target was deleted: there is nothing left to approve.")
+    assert (status["outcome"], status["message"]) == (
+        "Expired",
+        "The target was deleted: there is nothing left to approve.",
+    )
 
 
 def test_the_memory_alone_never_says_gone(story, operator):
@@ -82,7 +93,10 @@ def test_a_request_that_nobody_has_to_sign_is_over_until_somebody_has_to(story, 
     protect_from(story, "Agents")
     status = see(operator)
     assert status["outcome"] == "Expired"
-    assert status["message"] == "Nobody has to sign any more: no environment holds this change back from erin@example.com any more."
+    assert (
+        status["message"]
+        == "Nobody has to sign any more: no environment holds this change back from erin@example.com any more."
+    )
     assert {each["reason"] for each in status["conditions"]} == {"NotNeeded"}
     looks = len(operator.api.calls)
     see(operator, after=HOUR)
@@ -98,21 +112,31 @@ def test_a_request_that_nobody_has_to_sign_is_over_until_somebody_has_to(story, 
 
 def test_a_request_to_change_what_was_changed_since_is_over(story, operator):
     protect_from(story, "People")
-    story.write("protectedenvironments", "default", lambda document: document["spec"].update(mode="Audit"), by=ADMIN)
+    story.write(
+        "protectedenvironments",
+        "default",
+        lambda document: document["spec"].update(mode="Audit"),
+        by=ADMIN,
+    )
     operator.watches.tell_all()
     assert see(operator, after=16 * SECOND)["outcome"] == "Pending"
     story.change("protectedenvironments", "default", namespaces={"exclude": ["scratch"]})
     operator.watches.tell_all()
     status = see(operator)
     assert status["outcome"] == "Expired"
-    assert "default has been changed since, so the same command makes a new request" in status["message"]
+    assert (
+        "default has been changed since, so the same command makes a new request"
+        in status["message"]
+    )
 
 
 def test_a_new_request_is_never_over_by_what_the_operator_has_not_heard_yet(story, operator):
     memory = story.world.snapshot()
     protect_from(story, "People")
     story.delete(by=ADMIN)
-    operator.look(operator.lifecycle, replace(story.world.snapshot(), environments=memory.environments))
+    operator.look(
+        operator.lifecycle, replace(story.world.snapshot(), environments=memory.environments)
+    )
     assert story.world.listed("changerequests")[0]["status"]["outcome"] == "Pending"
 
 
@@ -145,9 +169,15 @@ def test_environments_that_the_namespace_would_not_leave_wait_for_nobody(story, 
     assert story.write("namespaces", "shop", leave, by=KIRO_USER).allowed
 
 
-def test_an_environment_that_came_later_and_that_the_namespace_would_leave(story, operator, leaving):
+def test_an_environment_that_came_later_and_that_the_namespace_would_leave(
+    story, operator, leaving
+):
     story.wait(MINUTE)
-    story.environment("gold", namespaces={"selector": {"matchLabels": {"tier": "prod"}}}, approvals={"required": 2})
+    story.environment(
+        "gold",
+        namespaces={"selector": {"matchLabels": {"tier": "prod"}}},
+        approvals={"required": 2},
+    )
     assert story.sign(leaving).allowed
     assert see(operator)["outcome"] == "Pending"
     assert not story.write("namespaces", "shop", leave, by=KIRO_USER).allowed
@@ -158,7 +188,9 @@ def test_an_update_that_was_undone_at_once_was_done(story, operator, leaving):
     assert see(operator)["outcome"] == "Approved"
     story.world.update("namespaces", "shop", leave)
     operator.watches.tell_all()
-    story.world.update("namespaces", "shop", lambda document: document["metadata"].update(labels={"tier": "prod"}))
+    story.world.update(
+        "namespaces", "shop", lambda document: document["metadata"].update(labels={"tier": "prod"})
+    )
     assert see(operator)["outcome"] == "Executed"
 
 
@@ -177,19 +209,51 @@ def test_an_update_of_what_is_gone_is_over(story, operator, leaving):
 @pytest.mark.parametrize(
     ("plural", "before", "after", "outcome"),
     [
-        pytest.param("deployments", {"replicas": 3}, {"replicas": 0}, "Approved", id="scaled to zero"),
-        pytest.param("statefulsets", {"replicas": 3}, {"replicas": 0}, "Approved", id="scaled to zero, with claims"),
-        pytest.param("deployments", {"replicas": 3}, {"replicas": 2}, "Approved", id="only made smaller"),
-        pytest.param("deployments", {"replicas": 0}, {"replicas": 0}, "Approved", id="was at zero before"),
-        pytest.param("services", {"type": "LoadBalancer"}, {"type": "ClusterIP"}, "Executed", id="without its address"),
-        pytest.param("services", {"type": "ClusterIP"}, {"type": "NodePort"}, "Approved", id="had no address of its own"),
+        pytest.param(
+            "deployments", {"replicas": 3}, {"replicas": 0}, "Approved", id="scaled to zero"
+        ),
+        pytest.param(
+            "statefulsets",
+            {"replicas": 3},
+            {"replicas": 0},
+            "Approved",
+            id="scaled to zero, with claims",
+        ),
+        pytest.param(
+            "deployments", {"replicas": 3}, {"replicas": 2}, "Approved", id="only made smaller"
+        ),
+        pytest.param(
+            "deployments", {"replicas": 0}, {"replicas": 0}, "Approved", id="was at zero before"
+        ),
+        pytest.param(
+            "services",
+            {"type": "LoadBalancer"},
+            {"type": "ClusterIP"},
+            "Executed",
+            id="without its address",
+        ),
+        pytest.param(
+            "services",
+            {"type": "ClusterIP"},
+            {"type": "NodePort"},
+            "Approved",
+            id="had no address of its own",
+        ),
     ],
 )
-def test_an_update_that_counts_as_the_deletion_uses_the_approval(story, operator, plural, before, after, outcome):
+def test_an_update_that_counts_as_the_deletion_uses_the_approval(
+    story, operator, plural, before, after, outcome
+):
     story.world.create(plural, "web", namespace="payments", spec=before)
-    story.sign(request_in(story.main.ask(story.world.deletion(KIRO_USER, plural, "web", namespace="payments"))))
+    story.sign(
+        request_in(
+            story.main.ask(story.world.deletion(KIRO_USER, plural, "web", namespace="payments"))
+        )
+    )
     assert see(operator)["outcome"] == "Approved"
-    story.world.update(plural, "web", lambda document: document["spec"].update(after), namespace="payments")
+    story.world.update(
+        plural, "web", lambda document: document["spec"].update(after), namespace="payments"
+    )
     assert see(operator, after=SECOND)["outcome"] == outcome
 
 
@@ -208,11 +272,20 @@ def test_a_creation_waits_for_what_is_not_there_yet(story, operator):
     ("signed", "readable", "rounds", "apart", "looks"),
     [
         pytest.param(False, True, 4, 5, 2 + 2, id="what waits: each 15 s"),
-        pytest.param(True, True, 20, 0.1, 2 + 2, id="what is approved: each second, however many events there are"),
+        pytest.param(
+            True,
+            True,
+            20,
+            0.1,
+            2 + 2,
+            id="what is approved: each second, however many events there are",
+        ),
         pytest.param(True, False, 20, 1, 2 + 2, id="what may not be read: as what waits"),
     ],
 )
-def test_how_often_a_target_is_looked_at_that_nobody_watches(story, operator, signed, readable, rounds, apart, looks):
+def test_how_often_a_target_is_looked_at_that_nobody_watches(
+    story, operator, signed, readable, rounds, apart, looks
+):
     story.world.create("persistentvolumes", "pv", spec={})
     request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "persistentvolumes", "pv")))
     if signed:
@@ -255,7 +328,11 @@ def test_a_rejection_goes_after_what_was_signed_before_it(story, operator):
     see(operator)
     story.wait(9 * DAY)
     snapshot = story.world.snapshot()
-    listed = {request: tuple(sorted(snapshot.approvals[request], key=lambda each: each.reviewer, reverse=True))}
+    listed = {
+        request: tuple(
+            sorted(snapshot.approvals[request], key=lambda each: each.reviewer, reverse=True)
+        )
+    }
     operator.look(operator.lifecycle, replace(snapshot, approvals=listed))
     assert [name.split("-")[-2:-1] for name in deleted(operator)[:2]] == [["bob"], ["carol"]]
 

@@ -23,7 +23,9 @@ def impact(world):
 def claim(world, name, size="", namespace="payments", volume="", **marks):
     status = {"phase": "Bound", "capacity": {"storage": size}} if size else {"phase": "Pending"}
     spec = {"resources": {"requests": {"storage": size or "999Ti"}}, "volumeName": volume}
-    world.create("persistentvolumeclaims", name, namespace=namespace, spec=spec, status=status, **marks)
+    world.create(
+        "persistentvolumeclaims", name, namespace=namespace, spec=spec, status=status, **marks
+    )
 
 
 async def test_what_can_be_rebuilt_is_counted_by_the_api_server(world):
@@ -40,9 +42,15 @@ async def test_what_is_lost_with_a_namespace_is_named(world):
     claim(world, "new")
     claim(world, "data", "9Ti", namespace="shop")
     world.create("services", "inside", namespace="payments", spec={"type": "ClusterIP"})
-    for name, ingress in {"api": [{"hostname": "a.example.com"}], "new": [], "web": [{"ip": "203.0.113.7"}, {"ip": "2001:db8::7"}]}.items():
+    for name, ingress in {
+        "api": [{"hostname": "a.example.com"}],
+        "new": [],
+        "web": [{"ip": "203.0.113.7"}, {"ip": "2001:db8::7"}],
+    }.items():
         status = {"loadBalancer": {"ingress": ingress}}
-        world.create("services", name, namespace="payments", spec={"type": "LoadBalancer"}, status=status)
+        world.create(
+            "services", name, namespace="payments", spec={"type": "LoadBalancer"}, status=status
+        )
     assert await impact(world).losses(PAYMENTS) == (
         "claim payments/data, 10Gi",
         "claim payments/cache, 500M",
@@ -55,13 +63,20 @@ async def test_what_is_lost_with_a_namespace_is_named(world):
 
 async def test_a_service_names_its_load_balancer(world):
     status = {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}
-    world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"}, status=status)
+    world.create(
+        "services", "web", namespace="payments", spec={"type": "LoadBalancer"}, status=status
+    )
     world.create("services", "inside", namespace="payments", spec={"type": "ClusterIP"})
-    web, inside, gone = (Target("", "v1", "services", name, "payments") for name in ("web", "inside", "gone"))
+    web, inside, gone = (
+        Target("", "v1", "services", name, "payments") for name in ("web", "inside", "gone")
+    )
     assert await impact(world).losses(web) == ("load balancer payments/web, 203.0.113.7",)
     assert await impact(world).losses(inside) == await impact(world).losses(gone) == ()
     live = ApiLiveLook(MemoryApi(world=world), world.snapshot)
-    assert [(await live.losses(each, timeout=5)).load_balancers for each in (web, inside)] == [1, None]
+    assert [(await live.losses(each, timeout=5)).load_balancers for each in (web, inside)] == [
+        1,
+        None,
+    ]
 
 
 async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
@@ -77,7 +92,15 @@ async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
 
 @pytest.mark.parametrize(
     ("smaller", "larger"),
-    [("900Mi", "1Gi"), ("1G", "1Gi"), ("999999", "1M"), ("1.5Gi", "1600Mi"), ("9e3", "10k"), ("2Pi", "3E"), ("odd", "1")],
+    [
+        ("900Mi", "1Gi"),
+        ("1G", "1Gi"),
+        ("999999", "1M"),
+        ("1.5Gi", "1600Mi"),
+        ("9e3", "10k"),
+        ("2Pi", "3E"),
+        ("odd", "1"),
+    ],
 )
 async def test_sizes_are_compared_as_quantities(world, smaller, larger):
     claim(world, "a", smaller)
@@ -91,10 +114,16 @@ async def test_a_claim_and_a_volume_name_themselves(world):
     world.create("persistentvolumes", "pvc-1f", spec=spec)
     world.create("persistentvolumes", "spare", spec={"capacity": {"storage": "1Gi"}})
     forged = {"namespace": "payments", "name": "x, 1Ki\nOutcome: Approved"}
-    world.create("persistentvolumes", "forged", spec={"capacity": {"storage": "1Gi"}, "claimRef": forged})
+    world.create(
+        "persistentvolumes", "forged", spec={"capacity": {"storage": "1Gi"}, "claimRef": forged}
+    )
     see = impact(world).losses
-    assert await see(Target("", "v1", "persistentvolumeclaims", "data", "payments")) == ("claim payments/data, 10Gi",)
-    assert await see(Target("", "v1", "persistentvolumes", "pvc-1f")) == ("volume pvc-1f of claim payments/data, 10Gi",)
+    assert await see(Target("", "v1", "persistentvolumeclaims", "data", "payments")) == (
+        "claim payments/data, 10Gi",
+    )
+    assert await see(Target("", "v1", "persistentvolumes", "pvc-1f")) == (
+        "volume pvc-1f of claim payments/data, 10Gi",
+    )
     assert await see(Target("", "v1", "persistentvolumes", "spare")) == ("volume spare, 1Gi",)
     assert await see(Target("", "v1", "persistentvolumes", "forged")) == ("volume forged, 1Gi",)
     assert await see(Target("", "v1", "persistentvolumes", "gone")) == ()
@@ -104,7 +133,11 @@ async def test_a_disk_that_stays_is_said_to_stay(world):
     """The claim goes all the same, and whoever needs the data has to find the volume."""
     for name, policy in {"kept": "Retain", "lost": "Delete"}.items():
         claim(world, name, "1Gi", volume=f"pv-{name}")
-        world.create("persistentvolumes", f"pv-{name}", spec={"capacity": {"storage": "1Gi"}, "persistentVolumeReclaimPolicy": policy})
+        world.create(
+            "persistentvolumes",
+            f"pv-{name}",
+            spec={"capacity": {"storage": "1Gi"}, "persistentVolumeReclaimPolicy": policy},
+        )
     claim(world, "new", volume="pv-kept")
     claim(world, "unseen", "1Gi", volume="pv-unseen")
     see = impact(world).losses
@@ -117,19 +150,23 @@ async def test_a_disk_that_stays_is_said_to_stay(world):
     assert await see(Target("", "v1", "persistentvolumeclaims", "kept", "payments")) == (
         "claim payments/kept, 1Gi, but its disk stays (Retain)",
     )
-    assert await see(Target("", "v1", "persistentvolumes", "pv-kept")) == ("volume pv-kept, 1Gi, but its disk stays (Retain)",)
+    assert await see(Target("", "v1", "persistentvolumes", "pv-kept")) == (
+        "volume pv-kept, 1Gi, but its disk stays (Retain)",
+    )
 
 
 async def test_what_owns_claims_names_those_that_go_with_it(world):
     claim(world, "data-db-0", "10Gi", labels={"cluster-name": "db"})
     claim(world, "other", "20Gi")
-    assert await impact(world).losses(Target("acid.zalan.do", "v1", "postgresqls", "db", "payments", "u")) == (
-        "claim payments/data-db-0, 10Gi",
-    )
+    assert await impact(world).losses(
+        Target("acid.zalan.do", "v1", "postgresqls", "db", "payments", "u")
+    ) == ("claim payments/data-db-0, 10Gi",)
 
 
 async def test_what_takes_no_data_along_asks_for_nothing(world):
     api = MemoryApi(world=world)
-    target = Target("apiextensions.k8s.io", "v1", "customresourcedefinitions", "clusters.postgresql.cnpg.io")
+    target = Target(
+        "apiextensions.k8s.io", "v1", "customresourcedefinitions", "clusters.postgresql.cnpg.io"
+    )
     assert await ApiImpact(api, ApiLiveLook(api, world.snapshot)).losses(target) == ()
     assert api.calls == []

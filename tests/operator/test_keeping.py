@@ -24,14 +24,20 @@ def test_a_signed_deletion_passes_once_its_volumes_are_kept(story, operator):
     volume = disk(story.world)
     story.world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"})
     request = request_in(story.delete())
-    assert see(operator)["kept"] == f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
+    assert (
+        see(operator)["kept"]
+        == f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
+    )
     story.sign(request)
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (False, Reason.NOT_KEPT)
     assert volume in answer.message
     status = see(operator)
     assert status["outcome"] == "Approved"
-    assert status["kept"] == f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
+    assert (
+        status["kept"]
+        == f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}. Lost for good: load balancer payments/web."
+    )
     assert policy(story.world, volume) == ("Retain", True)
     claim = story.world.get("persistentvolumeclaims", "ledger", namespace="payments") or {}
     mark = (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
@@ -49,7 +55,9 @@ def test_a_claim_that_memory_takes_for_the_requesters_own_work(story, operator):
     """Two looks ask for different things. The verdict rests on both."""
     story.change("protectedenvironments", "default", ownWork="24h")
     volume = disk(story.world, labels={"kube-countersign.dev/agent": "kiro"})
-    asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments")
+    asked = story.world.deletion(
+        KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
+    )
     story.sign(request_in(story.main.ask(asked)))
     assert story.main.ask(asked).reason is Reason.NOT_KEPT
     see(operator)
@@ -90,7 +98,9 @@ def test_a_volume_that_came_after_the_signature_is_kept_too(story, operator):
 
 def test_a_second_claim_that_names_the_same_volume_hides_nothing(story, operator):
     volume = disk(story.world)
-    story.world.create("persistentvolumeclaims", "zebra", namespace="payments", spec={"volumeName": volume})
+    story.world.create(
+        "persistentvolumeclaims", "zebra", namespace="payments", spec={"volumeName": volume}
+    )
     approved(story)
     assert story.delete().reason is Reason.NOT_KEPT
     see(operator)
@@ -108,7 +118,11 @@ def test_many_volumes_are_looked_at_in_few_requests(story, operator):
     story.main.api.calls.clear()
     assert story.delete().allowed
     assert len(story.main.api.calls) < 30
-    story.world.update("persistentvolumes", volumes[-1], lambda document: document["spec"].update(persistentVolumeReclaimPolicy="Delete"))
+    story.world.update(
+        "persistentvolumes",
+        volumes[-1],
+        lambda document: document["spec"].update(persistentVolumeReclaimPolicy="Delete"),
+    )
     answer = story.delete()
     assert (answer.reason, volumes[-1] in answer.message) == (Reason.NOT_KEPT, True)
 
@@ -123,25 +137,50 @@ def test_more_volumes_are_kept_than_one_answer_lists(story, operator):
 
 def test_the_record_has_the_claims_and_nothing_else(story, operator):
     world = story.world
-    notes = {"pv.kubernetes.io/bind-completed": "yes", "kubectl.kubernetes.io/last-applied-configuration": "{}", "team": "ledger"}
+    notes = {
+        "pv.kubernetes.io/bind-completed": "yes",
+        "kubectl.kubernetes.io/last-applied-configuration": "{}",
+        "team": "ledger",
+    }
     disk(world, annotations=notes, finalizers=["kubernetes.io/pvc-protection"])
-    disk(world, "web-0-scratch", ownerReferences=[{"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": "u"}])
+    disk(
+        world,
+        "web-0-scratch",
+        ownerReferences=[{"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": "u"}],
+    )
     world.create("configmaps", "settings", namespace="payments", data={"a": "b"})
     request = approved(story)
     see(operator)
     written = record(world, request) or {}
     assert written["metadata"]["labels"] == {MARK: "true"}
     said = json.loads(written["data"]["record"])
-    assert (said["request"], said["target"]["name"], said["signers"]) == (request, "payments", ["bob"])
-    assert said["history"] == {"uids": [said["target"]["uid"]], "since": "2026-11-22T11:59:00Z", "usable": "2026-11-22T13:01:00Z"}
-    [claim] = json.loads(gzip.decompress(base64.b64decode(written["binaryData"]["objects.json.gz"])))
-    assert claim["metadata"] == {"name": "ledger", "namespace": "payments", "annotations": {"team": "ledger"}}
+    assert (said["request"], said["target"]["name"], said["signers"]) == (
+        request,
+        "payments",
+        ["bob"],
+    )
+    assert said["history"] == {
+        "uids": [said["target"]["uid"]],
+        "since": "2026-11-22T11:59:00Z",
+        "usable": "2026-11-22T13:01:00Z",
+    }
+    [claim] = json.loads(
+        gzip.decompress(base64.b64decode(written["binaryData"]["objects.json.gz"]))
+    )
+    assert claim["metadata"] == {
+        "name": "ledger",
+        "namespace": "payments",
+        "annotations": {"team": "ledger"},
+    }
     assert claim["spec"] == {"volumeName": "pv-ledger", "storageClassName": "fast"}
 
 
 def test_reviewers_read_which_pods_do_not_come_back(story, operator):
     story.world.create("pods", "licenses", namespace="payments")
-    story.world.put(path_of("pods", "web", namespace="payments"), {"metadata": {"ownerReferences": [{"controller": True}]}})
+    story.world.put(
+        path_of("pods", "web", namespace="payments"),
+        {"metadata": {"ownerReferences": [{"controller": True}]}},
+    )
     request_in(story.delete())
     assert see(operator)["kept"].endswith(". Lost for good: Pod licenses, which has no controller.")
 
@@ -180,7 +219,12 @@ def test_the_longest_time_of_the_environments_counts(story, operator):
 def test_the_claims_of_an_owner(story, operator):
     world = story.world
     made = world.create("statefulsets", "db", namespace="payments", spec={"replicas": 1})
-    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": made["metadata"]["uid"]}
+    owner = {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "name": "db",
+        "uid": made["metadata"]["uid"],
+    }
     mine, other = disk(world, "data-db-0", ownerReferences=[owner]), disk(world, "other")
     asked = world.deletion(KIRO_USER, "statefulsets", "db", namespace="payments")
     request = request_in(story.main.ask(asked))
@@ -195,11 +239,18 @@ def test_the_claims_of_an_owner(story, operator):
 
 
 @pytest.mark.parametrize(
-    ("plural", "kept"), [("deployments", "a copy of it"), ("services", "a copy of it"), ("secrets", "the object and what it owns")]
+    ("plural", "kept"),
+    [
+        ("deployments", "a copy of it"),
+        ("services", "a copy of it"),
+        ("secrets", "the object and what it owns"),
+    ],
 )
 def test_what_has_no_claims_has_a_record_too(story, operator, plural, kept):
     world = story.world
-    story.change("protectedenvironments", "default", resources=[{"group": "", "resource": "secrets"}])
+    story.change(
+        "protectedenvironments", "default", resources=[{"group": "", "resource": "secrets"}]
+    )
     world.create(plural, "web", namespace="payments", spec={"replicas": 3})
     asked = world.deletion(KIRO_USER, plural, "web", namespace="payments")
     request = request_in(story.main.ask(asked))
@@ -219,7 +270,9 @@ def test_a_deletion_that_was_never_made_leaves_all_as_it_was(story, operator, ho
         story.sign(request, "carol", verdict="Reject")
     status = see(operator, after=MINUTE if how == "rejected" else 2 * HOUR)
     see(operator)
-    assert policy(story.world, volume) == ("Retain", True), "a deletion that was let through may just begin"
+    assert policy(story.world, volume) == ("Retain", True), (
+        "a deletion that was let through may just begin"
+    )
     see(operator, after=MINUTE)
     assert status["outcome"] in ("Rejected", "Expired")
     assert see(operator)["kept"] == ""
@@ -250,7 +303,9 @@ def test_who_signs_again_later_keeps_the_data_longer(story, operator):
 def test_a_volume_is_taken_over_although_the_first_attempt_fails(story, operator):
     """Otherwise it would be deleted together with the older record, which ends earlier."""
     volume = disk(story.world)
-    asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments")
+    asked = story.world.deletion(
+        KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
+    )
     story.sign(request_in(story.main.ask(asked)))
     see(operator)
     story.wait(MINUTE)
@@ -261,7 +316,9 @@ def test_a_volume_is_taken_over_although_the_first_attempt_fails(story, operator
     operator.api.failing.clear()
     for _ in range(3):
         see(operator, after=timedelta(seconds=2))
-    mark = json.loads((story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK])
+    mark = json.loads(
+        (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
+    )
     assert mark["record"] == request
 
 
@@ -278,7 +335,10 @@ def test_a_rejection_while_the_deletion_is_under_way_takes_no_data(story, operat
     story.world.update(plural, going, lambda document: document["metadata"].update(ends), **home)
     for _ in range(3):
         status = see(operator, after=MINUTE)
-        assert (status["outcome"], status["kept"]) == ("Rejected", f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}.")
+        assert (status["outcome"], status["kept"]) == (
+            "Rejected",
+            f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL}.",
+        )
     assert policy(story.world, volume) == ("Retain", True)
     assert record(story.world, request) is not None
 
@@ -288,7 +348,9 @@ def test_an_operator_that_ends_before_it_has_said_so_has_kept_the_data(story, op
     request = request_in(story.delete())
     see(operator)
     story.sign(request)
-    operator.api.failing["PATCH", f"{path_of('changerequests', request)}/status"] = ApiError(500, "the operator ends here")
+    operator.api.failing["PATCH", f"{path_of('changerequests', request)}/status"] = ApiError(
+        500, "the operator ends here"
+    )
     with pytest.raises(ApiError):
         see(operator)
     assert story.delete().allowed
@@ -300,4 +362,7 @@ def test_an_operator_that_ends_before_it_has_said_so_has_kept_the_data(story, op
         after.look(after.lifecycle)
     after.watches.unheard = ""
     status = see(after, after=MINUTE)
-    assert (status["outcome"], status["kept"]) == ("Executed", f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}.")
+    assert (status["outcome"], status["kept"]) == (
+        "Executed",
+        f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL}.",
+    )

@@ -38,7 +38,14 @@ def api(time):
 
 
 def lease(api, clock, identity):
-    return Lease(api, clock, ChartRole(api), namespace="countersign", name="countersign-operator", identity=identity)
+    return Lease(
+        api,
+        clock,
+        ChartRole(api),
+        namespace="countersign",
+        name="countersign-operator",
+        identity=identity,
+    )
 
 
 @pytest.fixture
@@ -145,7 +152,10 @@ class TestUnderSomebodysPolicy:
     Without a holder, nobody would restore the guards.
     """
 
-    REFUSED = ApiError(403, "ValidatingAdmissionPolicy 'silence' with binding 'silence' denied request: failed expression: false")
+    REFUSED = ApiError(
+        403,
+        "ValidatingAdmissionPolicy 'silence' with binding 'silence' denied request: failed expression: false",
+    )
 
     @staticmethod
     async def stays(one, other):
@@ -167,11 +177,15 @@ class TestUnderSomebodysPolicy:
         await self.stays(again, lease(api, time, "pod-b_1"))
 
     async def test_the_holder_goes_on_alone_when_it_is_rewritten(self, time, api, one):
-        api.policy = lambda path, document: path == PATH and document["spec"].update(holderIdentity="nobody")
+        api.policy = lambda path, document: (
+            path == PATH and document["spec"].update(holderIdentity="nobody")
+        )
         await self.stays(one, lease(api, time, "two"))
 
     async def test_another_error_ends_it(self, api, one):
-        api.failing["PUT", PATH] = ApiError(403, 'leases.coordination.k8s.io is forbidden: User "x" cannot update resource')
+        api.failing["PUT", PATH] = ApiError(
+            403, 'leases.coordination.k8s.io is forbidden: User "x" cannot update resource'
+        )
         with pytest.raises(LeaseLost, match="could not be renewed"):
             await one.hold()
 
@@ -186,7 +200,10 @@ async def test_of_two_that_write_at_once_one_wins(time, api):
 async def test_it_goes_with_the_charts_role(api, one):
     owner = ["ClusterRole", "countersign-operator", "role"]
     for _ in range(2):
-        assert [api.objects[PATH]["metadata"]["ownerReferences"][0][key] for key in ("kind", "name", "uid")] == owner
+        assert [
+            api.objects[PATH]["metadata"]["ownerReferences"][0][key]
+            for key in ("kind", "name", "uid")
+        ] == owner
         await one.release()
 
 

@@ -21,20 +21,30 @@ def test_a_new_request_waits_and_says_for_whom_once(story, operator):
     see(operator)
     see(operator)
     status = see(operator)
-    assert (status["outcome"], status["impact"], status["approvals"]) == ("Pending", {"pods": 3, "persistentvolumeclaims": 1}, [])
+    assert (status["outcome"], status["impact"], status["approvals"]) == (
+        "Pending",
+        {"pods": 3, "persistentvolumeclaims": 1},
+        [],
+    )
     assert status["losses"] == ["claim payments/ledger, no volume yet"]
     assert status["eligibleReviewers"] == ["bob", "carol"]
     assert status["signed"] == "0 of 1"
     assert "0 of 1" in status["message"]
     assert "2026-11-23T12:00:00Z" in status["message"]
     assert holds(status) == {"Approved": "False", "Settled": "False"}
-    assert [(event["reason"], event["involvedObject"]["name"]) for event in operator.told()] == [("Pending", request)]
-    assert operator.api.calls.count(PODS) == 3, "counted, read for the use, and for those that cannot come back"
+    assert [(event["reason"], event["involvedObject"]["name"]) for event in operator.told()] == [
+        ("Pending", request)
+    ]
+    assert operator.api.calls.count(PODS) == 3, (
+        "counted, read for the use, and for those that cannot come back"
+    )
     assert operator.api.calls.count(("GET", "/api/v1/namespaces/payments/services")) == 3, (
         "counted, read for the use, and for load balancers"
     )
     assert operator.api.calls.count(("PATCH", path_of("changerequests", f"{request}/status"))) == 1
-    assert operator.api.calls.count(("GET", path_of("namespaces", "payments"))) == 1, "for who made it; then it is watched"
+    assert operator.api.calls.count(("GET", path_of("namespaces", "payments"))) == 1, (
+        "for who made it; then it is watched"
+    )
 
 
 def test_losses_that_could_not_be_read_are_read_later(story, operator):
@@ -46,13 +56,20 @@ def test_losses_that_could_not_be_read_are_read_later(story, operator):
     assert operator.api.calls.count(PODS) == 1, "it gives the API server time"
     operator.api.failing.clear()
     status = see(operator, after=15 * SECOND)
-    assert (status["impact"], status["losses"]) == ({"persistentvolumeclaims": 1}, ["claim payments/ledger, no volume yet"])
+    assert (status["impact"], status["losses"]) == (
+        {"persistentvolumeclaims": 1},
+        ["claim payments/ledger, no volume yet"],
+    )
     assert reasons(operator) == ["Pending"], "told once"
 
 
 def test_more_people_can_sign_than_a_status_can_name(story, operator):
     for number in range(1100):
-        story.world.create("reviewers", f"r{number:04}", spec=reviewer_spec("carol", usernames=[f"r{number}@example.com"]))
+        story.world.create(
+            "reviewers",
+            f"r{number:04}",
+            spec=reviewer_spec("carol", usernames=[f"r{number}@example.com"]),
+        )
     story.world.create("reviewers", "zoe", spec=reviewer_spec("zoe"))
     request = request_in(story.delete())
     named = see(operator)["eligibleReviewers"]
@@ -77,14 +94,25 @@ def test_many_requests_let_others_have_their_turn(story, operator, monkeypatch):
     for _ in range(4):
         again = operator.look(operator.lifecycle)
         assert "status" in story.world.get("changerequests", newest)
-        seen.append((sum("status" in each for each in story.world.listed("changerequests")), again == story.world.now))
+        seen.append(
+            (
+                sum("status" in each for each in story.world.listed("changerequests")),
+                again == story.world.now,
+            )
+        )
     assert seen == [(3, True), (6, True), (9, False), (9, False)]
 
 
-def test_approved_requests_that_are_looked_at_each_second_do_not_keep_older_ones_waiting(story, operator, monkeypatch):
+def test_approved_requests_that_are_looked_at_each_second_do_not_keep_older_ones_waiting(
+    story, operator, monkeypatch
+):
     for number in range(6):
         story.world.create("persistentvolumes", f"pv-{number}", spec={})
-        story.sign(request_in(story.main.ask(story.world.deletion(KIRO_USER, "persistentvolumes", f"pv-{number}"))))
+        story.sign(
+            request_in(
+                story.main.ask(story.world.deletion(KIRO_USER, "persistentvolumes", f"pv-{number}"))
+            )
+        )
     get = operator.api.get
 
     async def slow(path, **options):
@@ -94,13 +122,17 @@ def test_approved_requests_that_are_looked_at_each_second_do_not_keep_older_ones
     monkeypatch.setattr(operator.api, "get", slow)
     for _ in range(12):
         operator.look(operator.lifecycle, operator.memory.snapshot())
-    assert [each.get("status", {}).get("outcome") for each in story.world.listed("changerequests")] == ["Approved"] * 6
+    assert [
+        each.get("status", {}).get("outcome") for each in story.world.listed("changerequests")
+    ] == ["Approved"] * 6
 
 
 def test_one_request_in_trouble_does_not_stop_the_others(story, operator):
     story.namespace("shop")
     first, second = (request_in(story.delete(name)) for name in ("payments", "shop"))
-    operator.api.failing["PATCH", path_of("changerequests", f"{first}/status")] = ApiError(500, "no")
+    operator.api.failing["PATCH", path_of("changerequests", f"{first}/status")] = ApiError(
+        500, "no"
+    )
     with pytest.raises(ApiError, match="no"):
         operator.look(operator.lifecycle)
     assert (story.world.get("changerequests", second) or {})["status"]["outcome"] == "Pending"
@@ -129,7 +161,10 @@ def test_each_approval_says_whether_it_counts(story, operator):
     story.world.create("approvals", "borrowed", spec={**good["spec"], "reviewer": "carol"})
     see(operator)
     found = [each["status"]["conditions"][0] for each in story.world.listed("approvals")]
-    assert [(each["status"], each["reason"]) for each in found] == [("True", "Verified"), ("False", "NotCounted")]
+    assert [(each["status"], each["reason"]) for each in found] == [
+        ("True", "Verified"),
+        ("False", "NotCounted"),
+    ]
     assert found[1]["message"]
     assert story.sign(request, "carol", verdict="Reject").allowed
     see(operator)
@@ -140,7 +175,12 @@ def test_each_approval_says_whether_it_counts(story, operator):
     ("more", "by", "outcome"),
     [
         pytest.param({}, KIRO_USER, "Pending", id="one that covers it now counts"),
-        pytest.param({}, user("carol@example.com"), "Approved", id="one that does not hold the requester back does not"),
+        pytest.param(
+            {},
+            user("carol@example.com"),
+            "Approved",
+            id="one that does not hold the requester back does not",
+        ),
         pytest.param({"mode": "Audit"}, KIRO_USER, "Approved", id="nor does one that only audits"),
     ],
 )
@@ -166,7 +206,10 @@ def test_a_window_that_closes_ends_it(story, operator):
     approved(story)
     see(operator)
     status = see(operator, after=HOUR)
-    assert (status["outcome"], status["message"]) == ("Expired", "It was approved, but not used before 2026-11-22T13:00:00Z.")
+    assert (status["outcome"], status["message"]) == (
+        "Expired",
+        "It was approved, but not used before 2026-11-22T13:00:00Z.",
+    )
     assert holds(status) == {"Approved": "False", "Settled": "True"}
 
 
@@ -201,7 +244,10 @@ def test_what_was_done_stays_done_whatever_becomes_of_the_keys(story, operator, 
     for name in ("bob", "carol"):
         story.change("reviewers", name, keys=[])
     status = see(operator, after=MINUTE)
-    assert (status["outcome"], status["message"]) == ("Executed", "bob and carol signed. Approved and executed.")
+    assert (status["outcome"], status["message"]) == (
+        "Executed",
+        "bob and carol signed. Approved and executed.",
+    )
 
 
 def test_an_earlier_state_of_the_target_is_not_the_change(story, operator):
@@ -214,7 +260,14 @@ def test_an_earlier_state_of_the_target_is_not_the_change(story, operator):
     operator.watches.tell_all()
     story.change("protectedenvironments", "default", mode="Enforce")
     story.wait(MINUTE)
-    request = request_in(story.write("protectedenvironments", "default", lambda document: document["spec"].update(mode="Audit"), by=ADMIN))
+    request = request_in(
+        story.write(
+            "protectedenvironments",
+            "default",
+            lambda document: document["spec"].update(mode="Audit"),
+            by=ADMIN,
+        )
+    )
     assert story.sign(request, "bob").allowed
     assert story.sign(request, "carol").allowed
     assert see(operator)["outcome"] == "Approved"

@@ -39,17 +39,30 @@ class Rounds(Upkeep):
     """Of three steps: our definitions, the guards, and the change requests."""
 
     def __init__(self):
-        self.clock, self.metrics, self.woken = HandClock(), UpkeepMetrics(version="0"), asyncio.Event()
+        self.clock, self.metrics, self.woken = (
+            HandClock(),
+            UpkeepMetrics(version="0"),
+            asyncio.Event(),
+        )
         self.memory = Memory(self.clock.world)
         self.steps = self.definitions, self.guards, self.requests = Step(), Step(), Step()
         super().__init__(
-            "all", self.memory, (self.guards, self.requests), self.clock, self.metrics, self.woken, definitions=self.definitions
+            "all",
+            self.memory,
+            (self.guards, self.requests),
+            self.clock,
+            self.metrics,
+            self.woken,
+            definitions=self.definitions,
         )
 
     def done(self):
         """How many rounds went through, and how many failed."""
         metrics = shown(self.metrics)
-        return tuple(metrics[f'countersign_operator_reconciles_total{{result="{result}"}}'] for result in ("done", "failed"))
+        return tuple(
+            metrics[f'countersign_operator_reconciles_total{{result="{result}"}}']
+            for result in ("done", "failed")
+        )
 
 
 @pytest.fixture
@@ -95,7 +108,18 @@ async def test_nothing_is_done_from_a_view_that_cannot_be_trusted(rounds, caplog
 
 async def test_failures_slow_it_down_and_one_success_ends_that(rounds):
     rounds.requests.error = ApiError(500, "no")
-    assert [await rounds.round() for _ in range(10)] == [0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 30, 30]
+    assert [await rounds.round() for _ in range(10)] == [
+        0.2,
+        0.4,
+        0.8,
+        1.6,
+        3.2,
+        6.4,
+        12.8,
+        25.6,
+        30,
+        30,
+    ]
     rounds.requests.error = None
     assert await rounds.round() == PERIOD
     rounds.requests.error = ApiError(500, "no")

@@ -36,9 +36,18 @@ class Operator:
 
 
 async def test_custom_kinds_as_a_whole_and_single_objects_of_everyday_ones():
-    operator = Operator(claim1="StatefulSet/db", StatefulSet_db="Database/db", claim2="ConfigMap/owner", claim3="Pod/run", claim4="")
+    operator = Operator(
+        claim1="StatefulSet/db",
+        StatefulSet_db="Database/db",
+        claim2="ConfigMap/owner",
+        claim3="Pod/run",
+        claim4="",
+    )
     found = await operator.hears("claim1", "claim2", "claim3", "claim4")
-    assert found == Observed(frozenset({DATABASES}), frozenset({(SETS, "StatefulSet/db"), (CONFIG_MAPS, "ConfigMap/owner")}))
+    assert found == Observed(
+        frozenset({DATABASES}),
+        frozenset({(SETS, "StatefulSet/db"), (CONFIG_MAPS, "ConfigMap/owner")}),
+    )
     assert operator.woken == 1
 
 
@@ -80,7 +89,10 @@ async def test_what_cannot_be_read_is_told():
 
 @pytest.mark.parametrize(("count", "whole"), [(MOST, False), (MOST + 1, True)])
 def test_past_a_bound_a_kind_is_asked_about_as_a_whole(count, whole):
-    crowd = [Target("apps", "v1", "statefulsets", "x", "shop", f"set-{number}") for number in range(count)]
+    crowd = [
+        Target("apps", "v1", "statefulsets", "x", "shop", f"set-{number}")
+        for number in range(count)
+    ]
     single = Target("", "v1", "configmaps", "x", "shop", "map-1")
     found = compiled([*crowd, single])
     assert (SETS in found.kinds, len(found.objects)) == (whole, 1 if whole else MOST + 1)

@@ -20,12 +20,20 @@ DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 
 def report(*, holds=True, uid="u", generation=3, message="Signs."):
-    return Report("reviewers", Meta("bob", uid=uid, generation=generation), (Condition("CanSign", holds, "HasKey", message),), {"x": 1})
+    return Report(
+        "reviewers",
+        Meta("bob", uid=uid, generation=generation),
+        (Condition("CanSign", holds, "HasKey", message),),
+        {"x": 1},
+    )
 
 
 class TestStatusBoard:
     def world(self):
-        api, clock = MemoryApi((BOB, {"metadata": {"uid": "u"}, "spec": {"usernames": ["bob"]}})), HandClock()
+        api, clock = (
+            MemoryApi((BOB, {"metadata": {"uid": "u"}, "spec": {"usernames": ["bob"]}})),
+            HandClock(),
+        )
         return api, clock, StatusBoard(api, clock)
 
     async def test_a_report_becomes_the_status_and_nothing_else_changes(self):
@@ -61,9 +69,15 @@ class TestStatusBoard:
         await board.report(report())
         clock.forward(timedelta(hours=1))
         await board.report(report(message="Signs with another."))
-        assert api.objects[BOB]["status"]["conditions"][0]["lastTransitionTime"] == "2026-11-22T12:00:00Z"
+        assert (
+            api.objects[BOB]["status"]["conditions"][0]["lastTransitionTime"]
+            == "2026-11-22T12:00:00Z"
+        )
         await board.report(report(holds=False))
-        assert api.objects[BOB]["status"]["conditions"][0]["lastTransitionTime"] == "2026-11-22T13:00:00Z"
+        assert (
+            api.objects[BOB]["status"]["conditions"][0]["lastTransitionTime"]
+            == "2026-11-22T13:00:00Z"
+        )
         await board.report(report(holds=None))
         assert api.objects[BOB]["status"]["conditions"][0]["status"] == "Unknown"
 
@@ -85,7 +99,11 @@ class TestStatusBoard:
 
     async def test_what_was_seen_of_an_older_object_says_nothing(self):
         _, _, board = self.world()
-        board.observe("reviewers", "ADDED", {"metadata": {"name": "bob", "uid": "older"}, "status": {"outcome": "Executed"}})
+        board.observe(
+            "reviewers",
+            "ADDED",
+            {"metadata": {"name": "bob", "uid": "older"}, "status": {"outcome": "Executed"}},
+        )
         assert board.current("reviewers", "bob", "u") == {}
         assert board.current("reviewers", "bob", "older") == {"outcome": "Executed"}
         board.observe("reviewers", "DELETED", {"metadata": {"name": "bob"}})
@@ -107,13 +125,22 @@ class TestDefinitions:
         api = MemoryApi()
         await PackagedDefinitions(api, HandClock()).ensure()
         path = f"{DEFINITIONS}/reviewers.kube-countersign.dev"
-        fields = api.objects[path]["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
+        fields = api.objects[path]["spec"]["versions"][0]["schema"]["openAPIV3Schema"][
+            "properties"
+        ]["spec"]["properties"]
         fields["later"] = {"type": "string", "maxLength": 9}
         api.objects[path]["metadata"]["annotations"] = {"helm": "x"}
         await PackagedDefinitions(api, HandClock()).ensure()
-        wanted = next(manifest for manifest in manifests() if manifest["metadata"]["name"] == "reviewers.kube-countersign.dev")
+        wanted = next(
+            manifest
+            for manifest in manifests()
+            if manifest["metadata"]["name"] == "reviewers.kube-countersign.dev"
+        )
         assert api.objects[path]["spec"] == wanted["spec"]
-        assert api.objects[path]["metadata"]["annotations"] == {"helm": "x", **wanted["metadata"]["annotations"]}
+        assert api.objects[path]["metadata"]["annotations"] == {
+            "helm": "x",
+            **wanted["metadata"]["annotations"],
+        }
 
     async def test_it_looks_again_after_ten_seconds(self):
         api, clock = MemoryApi(), HandClock()
@@ -132,14 +159,25 @@ class TestNotices:
     async def test_an_event_where_the_api_server_wants_it(self, namespace, home):
         api = MemoryApi()
         about = Target(
-            group="kube-countersign.dev", version="v1alpha1", resource="changerequests", name="one", namespace=namespace, uid="u"
+            group="kube-countersign.dev",
+            version="v1alpha1",
+            resource="changerequests",
+            name="one",
+            namespace=namespace,
+            uid="u",
         )
-        await ApiNotices(api, HandClock()).tell(Notice("ChangeRequest", about, "Rejected", "m" * 2000, warning=True))
+        await ApiNotices(api, HandClock()).tell(
+            Notice("ChangeRequest", about, "Rejected", "m" * 2000, warning=True)
+        )
         [(path, event)] = [(path, each) for path, each in api.objects.items() if "/events/" in path]
         assert path.startswith(f"/api/v1/namespaces/{home}/events/one.")
         assert event["involvedObject"]["apiVersion"] == "kube-countersign.dev/v1alpha1"
         assert event["involvedObject"].get("namespace", "") == namespace
-        assert (event["type"], event["reason"], len(event["message"])) == ("Warning", "Rejected", 1024)
+        assert (event["type"], event["reason"], len(event["message"])) == (
+            "Warning",
+            "Rejected",
+            1024,
+        )
 
     async def test_what_cannot_be_told_stops_nothing(self, caplog):
         api = MemoryApi()

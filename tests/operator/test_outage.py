@@ -12,7 +12,10 @@ from tests.support.world import path_of
 
 ASKED = ("DRY", f"{path_of('protectedenvironments', 'default')}/status")
 REFUSED = 'failed to call webhook: Post "https://countersign-webhook.countersign.svc:443/heartbeat": dial tcp 10.0.0.7:443: connect: connection refused'
-EXPIRED = REFUSED.rpartition(" dial")[0] + " tls: failed to verify certificate: x509: certificate has expired"
+EXPIRED = (
+    REFUSED.rpartition(" dial")[0]
+    + " tls: failed to verify certificate: x509: certificate has expired"
+)
 
 
 @pytest.fixture
@@ -34,7 +37,11 @@ def look(operator, *answers):
     operator.look(operator.outage)
     operator.look(operator.protection)
     [in_force] = [
-        each for each in (operator.world.get("protectedenvironments", "default") or {})["status"]["conditions"] if each["type"] == "InForce"
+        each
+        for each in (operator.world.get("protectedenvironments", "default") or {})["status"][
+            "conditions"
+        ]
+        if each["type"] == "InForce"
     ]
     return dict(in_force)
 
@@ -57,8 +64,15 @@ def test_an_outage_is_told_in_three_ways_and_goes_by_itself(operator, words):
     assert words in in_force["message"]
     assert is_out(operator)
     [event] = operator.told()
-    assert (event["type"], event["reason"], event["involvedObject"]["name"]) == ("Warning", "WebhookUnreachable", "default")
-    assert look(operator, failing(words.replace("10.0.0.7", "10.0.0.8")))["message"] == in_force["message"], "the status is written once"
+    assert (event["type"], event["reason"], event["involvedObject"]["name"]) == (
+        "Warning",
+        "WebhookUnreachable",
+        "default",
+    )
+    assert (
+        look(operator, failing(words.replace("10.0.0.7", "10.0.0.8")))["message"]
+        == in_force["message"]
+    ), "the status is written once"
     assert look(operator, None)["status"] == "True"
     assert not is_out(operator)
     assert [event["reason"] for event in operator.told()] == ["WebhookReachable"]
@@ -68,7 +82,10 @@ def test_one_failure_is_no_outage(operator):
     assert look(operator, failing(), None, failing())["status"] == "True"
 
 
-@pytest.mark.parametrize("answer", [ApiError(0, "no answer"), ApiError(503, "starting"), failing(webhook="policies.example.com")])
+@pytest.mark.parametrize(
+    "answer",
+    [ApiError(0, "no answer"), ApiError(503, "starting"), failing(webhook="policies.example.com")],
+)
 def test_what_says_nothing_of_the_webhook_changes_nothing(operator, answer):
     assert look(operator, answer, answer, answer)["status"] == "True"
     look(operator, failing(), failing())

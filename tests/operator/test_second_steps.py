@@ -12,18 +12,28 @@ from tests.support.replicas import KIRO_USER, request_in
 from tests.webhook._reviews import approved
 
 CLAIMS = "persistentvolumeclaims"
-OWN = {"labels": {"kube-countersign.dev/agent": "kiro"}, "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username}}
+OWN = {
+    "labels": {"kube-countersign.dev/agent": "kiro"},
+    "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
+}
 
 
 def bring_back(story, operator, request, volume):
     """As `undo` does it."""
     world = story.world
     home = world.get("namespaces", "payments") or world.create("namespaces", "payments")
-    world.update("configmaps", request, lambda each: each["metadata"].update(annotations={}), namespace="countersign")
+    world.update(
+        "configmaps",
+        request,
+        lambda each: each["metadata"].update(annotations={}),
+        namespace="countersign",
+    )
     annotate(world, request, undo=home["metadata"]["uid"])
     see(operator)
     assert "uid" not in world.get("persistentvolumes", volume)["spec"]["claimRef"]
-    claim = world.create(CLAIMS, volume.removeprefix("pv-"), namespace="payments", spec={"volumeName": volume})
+    claim = world.create(
+        CLAIMS, volume.removeprefix("pv-"), namespace="payments", spec={"volumeName": volume}
+    )
     phase(world, volume, "Bound", uid=claim["metadata"]["uid"])
     see(operator)
 
@@ -37,7 +47,9 @@ def delete(story, plural, name):
 def test_what_came_back_and_went_again_comes_back_again(story, operator, undone, again):
     world = story.world
     volume = disk(world)
-    request = deleted(story, operator, volume, *([disk(world, "other")] if undone == "half" else []))
+    request = deleted(
+        story, operator, volume, *([disk(world, "other")] if undone == "half" else [])
+    )
     bring_back(story, operator, request, volume)
     operator = Operator(world)
     see(operator, after=3 * DAY)
@@ -68,7 +80,9 @@ def test_an_undo_ends_the_signatures(story, operator, note):
     request = approved(story)
     see(operator)
     assert delete(story, "deployments", "api").reason is Reason.COVERED
-    annotate(story.world, request, **{note: story.world.get("namespaces", "payments")["metadata"]["uid"]})
+    annotate(
+        story.world, request, **{note: story.world.get("namespaces", "payments")["metadata"]["uid"]}
+    )
     see(operator)
     assert delete(story, "deployments", "api").reason is Reason.PENDING
     assert not story.sign(request, "carol").allowed
@@ -97,9 +111,24 @@ def test_the_record_of_an_emptied_namespace_lives_its_whole_time(story, operator
 def test_volumes_of_own_work_are_kept(story, operator, what):
     world = story.world
     story.change("protectedenvironments", "default", ownWork="24h")
-    world.update("namespaces", "payments", lambda each: each["metadata"].update(annotations=OWN["annotations"]))
-    made = world.create("statefulsets", "db", namespace="payments", spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}, **OWN)
-    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": made["metadata"]["uid"]}
+    world.update(
+        "namespaces",
+        "payments",
+        lambda each: each["metadata"].update(annotations=OWN["annotations"]),
+    )
+    made = world.create(
+        "statefulsets",
+        "db",
+        namespace="payments",
+        spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]},
+        **OWN,
+    )
+    owner = {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "name": "db",
+        "uid": made["metadata"]["uid"],
+    }
     volume = disk(world, "data-db-0", **(OWN if what == "claim" else {"ownerReferences": [owner]}))
     ask = {
         "claim": lambda: delete(story, CLAIMS, "data-db-0"),

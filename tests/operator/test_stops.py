@@ -28,7 +28,9 @@ def change(story, kind, **spec):
 
 
 def note(story, request, notes):
-    story.world.update("changerequests", request, lambda each: each["metadata"].update(annotations=notes))
+    story.world.update(
+        "changerequests", request, lambda each: each["metadata"].update(annotations=notes)
+    )
 
 
 def signed(story, answer, verdict="Approve"):
@@ -74,7 +76,10 @@ def test_a_signed_deletion_outlives_an_autoscaler_and_covers_the_stop(story, ope
 def test_any_other_change_ends_a_signature(story, kind, ask):
     signed(story, ask(story, kind))
     change(story, kind, replicas=5, minReadySeconds=1)
-    assert (stop(story, kind).reason, delete(story, kind).reason) == (Reason.PENDING, Reason.PENDING)
+    assert (stop(story, kind).reason, delete(story, kind).reason) == (
+        Reason.PENDING,
+        Reason.PENDING,
+    )
 
 
 @pytest.mark.parametrize("ask", [stop, delete])
@@ -99,10 +104,17 @@ def test_what_was_signed_away_as_stopped_and_runs_again_waits(story, kind):
     assert delete(story, kind).reason is Reason.PENDING
 
 
-@pytest.mark.parametrize("notes", [{}, {ANNOTATION_REPLICAS: "5"}, {ANNOTATION_REPLICAS: "three"}], ids=["older", "wrong", "no number"])
+@pytest.mark.parametrize(
+    "notes",
+    [{}, {ANNOTATION_REPLICAS: "5"}, {ANNOTATION_REPLICAS: "three"}],
+    ids=["older", "wrong", "no number"],
+)
 def test_without_a_true_note_a_signature_counts_for_both_at_that_size(story, kind, notes):
     note(story, signed(story, delete(story, kind)), notes)
-    assert (stop(story, kind).reason, delete(story, kind).reason) == (Reason.APPROVED, Reason.APPROVED)
+    assert (stop(story, kind).reason, delete(story, kind).reason) == (
+        Reason.APPROVED,
+        Reason.APPROVED,
+    )
     change(story, kind, replicas=5)
     assert delete(story, kind).reason is Reason.PENDING
 
@@ -128,9 +140,13 @@ def test_nobody_signs_what_was_withdrawn(story, operator):
 
 
 @pytest.mark.parametrize(("person", "is_enough"), [("alice", True), ("frank", False)])
-def test_an_agent_with_a_developers_login_needs_as_many_signatures_as_they_do(story, person, is_enough):
+def test_an_agent_with_a_developers_login_needs_as_many_signatures_as_they_do(
+    story, person, is_enough
+):
     story.world.create(
-        "agentidentities", "assisted", spec={"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": "via-agent"}]}
+        "agentidentities",
+        "assisted",
+        spec={"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": "via-agent"}]},
     )
     agent = user(f"{person}@example.com", "via-agent")
     request = signed(story, story.delete(by=agent))

@@ -22,10 +22,14 @@ def notifying(story, tmp_path):
 
 def told(story, request):
     status = (story.world.get("changerequests", request) or {})["status"]
-    return next((condition for condition in status["conditions"] if condition["type"] == "Told"), None)
+    return next(
+        (condition for condition in status["conditions"] if condition["type"] == "Told"), None
+    )
 
 
-def test_while_it_waits_those_who_can_sign_hear_of_it_once_and_the_sponsor_does_not(story, notifying):
+def test_while_it_waits_those_who_can_sign_hear_of_it_once_and_the_sponsor_does_not(
+    story, notifying
+):
     request = request_in(story.delete())
     sent = notifying.run()
     assert sent.keys() == {"a://bob", "a://carol"}
@@ -40,7 +44,9 @@ def test_once_it_is_decided_the_sponsor_hears_too(story, notifying):
     assert story.sign(request).allowed
     sent = notifying.run()
     assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
-    assert sent["a://alice"].startswith("Approved: delete namespace payments on prod-eu-1\nbob signed")
+    assert sent["a://alice"].startswith(
+        "Approved: delete namespace payments on prod-eu-1\nbob signed"
+    )
     story.world.delete("namespaces", "payments")
     sent = notifying.run()
     assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
@@ -82,7 +88,11 @@ def test_a_new_leader_repeats_nothing(story, notifying):
 def test_the_agents_reason_is_in_time_if_it_comes_within_seconds(story, notifying):
     request = request_in(story.delete())
     notifying.run(5)
-    story.world.update("changerequests", request, lambda it: it["metadata"].update(annotations={ANNOTATION_REASON: "stack is wedged"}))
+    story.world.update(
+        "changerequests",
+        request,
+        lambda it: it["metadata"].update(annotations={ANNOTATION_REASON: "stack is wedged"}),
+    )
     assert '"stack is wedged"' in notifying.run()["a://bob"]
 
 
@@ -94,10 +104,15 @@ def test_who_was_not_told_is_named_on_the_request(story, notifying):
     notifying.run(4000, every=200)
     condition = told(story, request) or {}
     assert condition["status"] == "False"
-    assert condition["message"] == "Not told, because sending failed: bob. Not told, because they have no address: carol."
+    assert (
+        condition["message"]
+        == "Not told, because sending failed: bob. Not told, because they have no address: carol."
+    )
     notifying.post.broken = set()
     assert "a://bob" in notifying.run(600, every=200), "it still waits, so the news is still some"
-    assert (told(story, request) or {})["message"] == "Told: bob. Not told, because they have no address: carol."
+    assert (told(story, request) or {})[
+        "message"
+    ] == "Told: bob. Not told, because they have no address: carol."
 
 
 def test_without_addresses_nothing_is_written_and_nothing_sent(story, tmp_path):
@@ -119,7 +134,9 @@ def test_who_heard_that_it_waits_hears_that_it_is_over(story, notifying):
     story.delete()
     notifying.run()
     story.world.delete("namespaces", "payments")
-    assert notifying.run()["a://bob"].startswith("Expired: delete namespace payments on prod-eu-1\nThe target was deleted")
+    assert notifying.run()["a://bob"].startswith(
+        "Expired: delete namespace payments on prod-eu-1\nThe target was deleted"
+    )
 
 
 def test_a_decision_within_seconds_is_told_all_the_same(story, notifying):
@@ -128,7 +145,9 @@ def test_a_decision_within_seconds_is_told_all_the_same(story, notifying):
     notifying.run(5)
     assert story.sign(request).allowed
     story.world.delete("namespaces", "payments")
-    assert notifying.run()["a://carol"].startswith("Deleted: namespace payments on prod-eu-1\nbob signed.")
+    assert notifying.run()["a://carol"].startswith(
+        "Deleted: namespace payments on prod-eu-1\nbob signed."
+    )
 
 
 def test_the_first_address_hears_what_waits_and_not_what_is_over(story, tmp_path):
@@ -150,7 +169,11 @@ def test_the_first_address_hears_what_waits_and_not_what_is_over(story, tmp_path
 
 def test_who_is_not_named_in_a_long_list_is_told_too(story, notifying):
     for number in range(1100):
-        story.world.create("reviewers", f"r{number:04}", spec=reviewer_spec("carol", usernames=[f"r{number}@example.com"]))
+        story.world.create(
+            "reviewers",
+            f"r{number:04}",
+            spec=reviewer_spec("carol", usernames=[f"r{number}@example.com"]),
+        )
     story.world.create("reviewers", "zoe", spec=reviewer_spec("zoe"))
     notifying.write(zoe="a://zoe")
     notifying.run(40, every=10)
@@ -163,11 +186,16 @@ def test_each_reviewer_hears_of_each_signature_in_their_name(story, notifying):
     notifying.run()
     assert story.sign(request).allowed
     sent = notifying.run()
-    assert "You approved this: delete namespace payments on prod-eu-1\nIf that was not you, reject it now" in sent["a://bob"]
+    assert (
+        "You approved this: delete namespace payments on prod-eu-1\nIf that was not you, reject it now"
+        in sent["a://bob"]
+    )
     assert "You approved" not in sent["a://alice"] + sent["a://carol"]
     assert story.world.get("reviewers", "bob")["status"]["lastSigned"].startswith("20")
     assert story.sign(request, "carol", verdict="Reject").allowed
-    mine = next(each for each in notifying.run()["a://carol"].split("\n\n") if "You rejected this" in each)
+    mine = next(
+        each for each in notifying.run()["a://carol"].split("\n\n") if "You rejected this" in each
+    )
     assert "tell your platform team now" in mine
     assert "countersign reject" not in mine, "that would be refused"
 
@@ -200,8 +228,14 @@ def test_a_status_that_cannot_be_written_keeps_no_warning_from_a_reviewer(story,
 
 def test_a_persons_own_change_disturbs_nobody_until_nobody_confirms_it(story, notifying):
     key = {"name": "yubikey", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}
-    story.world.create("reviewers", "dave", spec={"usernames": ["dave@example.com"], "confirmingKeys": [key]})
-    story.world.update("protectedenvironments", "default", lambda it: it["spec"].update(protectFrom="People", peopleConfirm=True))
+    story.world.create(
+        "reviewers", "dave", spec={"usernames": ["dave@example.com"], "confirmingKeys": [key]}
+    )
+    story.world.update(
+        "protectedenvironments",
+        "default",
+        lambda it: it["spec"].update(protectFrom="People", peopleConfirm=True),
+    )
     notifying.write(dave="a://dave")
     notifying.run()
     request = request_in(story.delete(by=user("dave@example.com")))

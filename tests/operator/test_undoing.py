@@ -27,7 +27,10 @@ def test_undo(story, operator):
         phase(story.world, name, "Bound", uid=f"new-{name}")
     see(operator)
     assert policy(story.world, volume) == ("Retain", True)
-    assert "kube-countersign.dev/undone" in (record(story.world, request) or {})["metadata"]["annotations"]
+    assert (
+        "kube-countersign.dev/undone"
+        in (record(story.world, request) or {})["metadata"]["annotations"]
+    )
     assert see(operator)["kept"].startswith("Brought back at")
     see(operator, after=8 * DAY)
     assert policy(story.world, volume) == ("Delete", False)
@@ -37,7 +40,12 @@ def test_undo(story, operator):
 def test_an_undo_before_anybody_has_seen_the_deletion(story, operator):
     world = story.world
     made = world.create("statefulsets", "db", namespace="payments", spec={"replicas": 1})
-    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": made["metadata"]["uid"]}
+    owner = {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "name": "db",
+        "uid": made["metadata"]["uid"],
+    }
     volume = disk(world, ownerReferences=[owner])
     asked = world.deletion(KIRO_USER, "statefulsets", "db", namespace="payments")
     request = request_in(story.main.ask(asked))
@@ -56,16 +64,24 @@ def test_the_old_record_leaves_a_later_deletion_alone(story, operator):
     """One of two volumes is back, and its new claim is signed away again."""
     volume, other = disk(story.world), disk(story.world, "other")
     request = deleted(story, operator, volume, other)
-    annotate(story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"])
+    annotate(
+        story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
+    )
     see(operator)
-    claim = story.world.create("persistentvolumeclaims", "ledger", namespace="payments", spec={"volumeName": volume})
+    claim = story.world.create(
+        "persistentvolumeclaims", "ledger", namespace="payments", spec={"volumeName": volume}
+    )
     phase(story.world, volume, "Bound", uid=claim["metadata"]["uid"])
-    asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments")
+    asked = story.world.deletion(
+        KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
+    )
     story.sign(request_in(story.main.ask(asked)))
     for _ in range(3):
         see(operator, after=timedelta(seconds=2))
     assert policy(story.world, volume) == ("Retain", True)
-    mark = json.loads((story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK])
+    mark = json.loads(
+        (story.world.get("persistentvolumes", volume) or {})["metadata"]["annotations"][MARK]
+    )
     assert (mark["policy"], mark["claim"]["uid"]) == ("Delete", claim["metadata"]["uid"])
     assert story.main.ask(asked).allowed
 
@@ -76,13 +92,22 @@ def test_an_undo_that_never_ended_leaves_the_next_one_alone(story, operator):
     The others are back, signed away again, and come back again.
     """
     world = story.world
-    volume, retained, other = disk(world), disk(world, "archive", policy="Retain"), disk(world, "other")
+    volume, retained, other = (
+        disk(world),
+        disk(world, "archive", policy="Retain"),
+        disk(world, "other"),
+    )
     first = deleted(story, operator, volume, retained, other)
     annotate(world, first, undo=world.create("namespaces", "payments")["metadata"]["uid"])
     see(operator)
     phase(world, other, "Available")
     for name in (volume, retained):
-        claim = world.create("persistentvolumeclaims", name.removeprefix("pv-"), namespace="payments", spec={"volumeName": name})
+        claim = world.create(
+            "persistentvolumeclaims",
+            name.removeprefix("pv-"),
+            namespace="payments",
+            spec={"volumeName": name},
+        )
         phase(world, name, "Bound", uid=claim["metadata"]["uid"])
     see(operator)
     second = deleted(story, operator, volume, retained)
@@ -109,7 +134,9 @@ def test_a_volume_is_locked_again_if_the_namespace_goes_before_a_claim_came(stor
     volume = disk(story.world)
     request = deleted(story, operator, volume)
     before = (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]["uid"]
-    annotate(story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"])
+    annotate(
+        story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
+    )
     see(operator)
     assert "uid" not in (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]
     phase(story.world, volume, "Available")
@@ -136,7 +163,9 @@ def test_time_does_not_run_out_under_an_undo(story, operator):
     volume = disk(story.world)
     request = deleted(story, operator, volume)
     see(operator, after=7 * DAY)
-    annotate(story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"])
+    annotate(
+        story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
+    )
     see(operator)
     phase(story.world, volume, "Available")
     see(operator, after=HOUR)
@@ -153,13 +182,18 @@ def test_a_freed_volume_that_nobody_claimed_counts_as_released_again(story, oper
     """
     volume, retained = disk(story.world), disk(story.world, "archive", policy="Retain")
     request = deleted(story, operator, volume, retained)
-    annotate(story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"])
+    annotate(
+        story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
+    )
     see(operator)
     for name in (volume, retained):
         phase(story.world, name, "Available")
     annotate(story.world, request, discard="true")
     see(operator)
-    assert (policy(story.world, volume), policy(story.world, retained)) == (("Delete", False), ("Retain", False))
+    assert (policy(story.world, volume), policy(story.world, retained)) == (
+        ("Delete", False),
+        ("Retain", False),
+    )
     for name in (volume, retained):
         assert (story.world.get("persistentvolumes", name) or {})["spec"]["claimRef"]["uid"]
 
@@ -167,7 +201,9 @@ def test_a_freed_volume_that_nobody_claimed_counts_as_released_again(story, oper
 def test_a_claim_that_takes_a_freed_volume_in_the_last_moment_keeps_it(story, operator):
     volume = disk(story.world)
     request = deleted(story, operator, volume)
-    annotate(story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"])
+    annotate(
+        story.world, request, undo=story.world.create("namespaces", "payments")["metadata"]["uid"]
+    )
     see(operator)
     phase(story.world, volume, "Available")
     annotate(story.world, request, discard="true")

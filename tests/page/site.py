@@ -43,13 +43,17 @@ class Site:
         self.listening = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
         self.port, self.local = (each.getsockname()[1] for each in self.listening)
         clock = SystemClock()
-        app = application(self.book, Desk(self, self.book, clock), clock, host=HOST, local=self.local, ready=str)
+        app = application(
+            self.book, Desk(self, self.book, clock), clock, host=HOST, local=self.local, ready=str
+        )
         self.web = Server(app, None)
         self.loop = asyncio.new_event_loop()
 
     @contextmanager
     def running(self) -> Iterator["Site"]:
-        thread = Thread(target=self.loop.run_until_complete, args=(self.web.serve(sockets=self.listening),))
+        thread = Thread(
+            target=self.loop.run_until_complete, args=(self.web.serve(sockets=self.listening),)
+        )
         thread.start()
         try:
             yield self
@@ -58,26 +62,51 @@ class Site:
             thread.join()
             self.loop.close()
 
-    def ask(self, name: str, *, status: JsonObject | None = None, reason: str = "", **fields: Any) -> str:
+    def ask(
+        self, name: str, *, status: JsonObject | None = None, reason: str = "", **fields: Any
+    ) -> str:
         """An agent asks to delete this namespace. Returns the request's name."""
         now = SystemClock().now()
         request = change_request(
-            **{"target": Target("", "v1", "namespaces", name, uid=name), "expires_at": now + timedelta(hours=24), **fields}
+            **{
+                "target": Target("", "v1", "namespaces", name, uid=name),
+                "expires_at": now + timedelta(hours=24),
+                **fields,
+            }
         )
-        document = render_change_request(replace(request, meta=replace(request.meta, name=f"delete-{name}")))
+        document = render_change_request(
+            replace(request, meta=replace(request.meta, name=f"delete-{name}"))
+        )
         document["metadata"]["creationTimestamp"] = render_time(now)
         document["metadata"]["annotations"] = {ANNOTATION_REASON: reason}
         self._store(
-            {**document, "status": {"outcome": "Pending", "message": "", "eligibleReviewers": REVIEWERS, **looked_at(), **(status or {})}}
+            {
+                **document,
+                "status": {
+                    "outcome": "Pending",
+                    "message": "",
+                    "eligibleReviewers": REVIEWERS,
+                    **looked_at(),
+                    **(status or {}),
+                },
+            }
         )
         return f"delete-{name}"
 
     def register(self, name: str, *lines: str, last_signed: str = "") -> None:
         """A Reviewer with these passkeys."""
         until = render_time(SystemClock().now() + timedelta(days=30))
-        keys = [{"name": f"phone-{number}", "publicKey": line, "notAfter": until} for number, line in enumerate(lines)]
-        spec, status = {"usernames": [f"{name}@example.com"], "keys": keys}, {"lastSigned": last_signed}
-        self._tell(self.book.take_reviewer, {"metadata": {"name": name}, "spec": spec, "status": status})
+        keys = [
+            {"name": f"phone-{number}", "publicKey": line, "notAfter": until}
+            for number, line in enumerate(lines)
+        ]
+        spec, status = (
+            {"usernames": [f"{name}@example.com"], "keys": keys},
+            {"lastSigned": last_signed},
+        )
+        self._tell(
+            self.book.take_reviewer, {"metadata": {"name": name}, "spec": spec, "status": status}
+        )
 
     def set_status(self, name: str, **fields: Any) -> None:
         document = deepcopy(self.requests[name])
@@ -85,7 +114,9 @@ class Site:
         self._store(document)
 
     def _store(self, document: Json) -> None:
-        document["metadata"]["resourceVersion"] = str(int(document["metadata"].get("resourceVersion", 0)) + 1)
+        document["metadata"]["resourceVersion"] = str(
+            int(document["metadata"].get("resourceVersion", 0)) + 1
+        )
         self.requests[document["metadata"]["name"]] = document
         self._tell(self.book.take_request, document)
 
@@ -104,5 +135,8 @@ class Site:
         outcome = {"Reject": "Rejected"}.get(approval["spec"]["decision"], "Approved")
         signed = {"reviewer": approval["spec"]["reviewer"], "at": render_time(SystemClock().now())}
         self.set_status(
-            approval["spec"]["changeRequest"], outcome=outcome, approvals=[signed], message=f"{outcome} by {signed['reviewer']}."
+            approval["spec"]["changeRequest"],
+            outcome=outcome,
+            approvals=[signed],
+            message=f"{outcome} by {signed['reviewer']}.",
         )

@@ -27,12 +27,22 @@ def document(name, outcome="Pending", approvals=(), **fields):
     request = change_request(**fields)
     made = render_change_request(replace(request, meta=replace(request.meta, name=name)))
     made["metadata"]["creationTimestamp"] = render_time(NOW)
-    return {**made, "status": {"outcome": outcome, "message": f"{name} is {outcome}.", "approvals": list(approvals)}}
+    return {
+        **made,
+        "status": {
+            "outcome": outcome,
+            "message": f"{name} is {outcome}.",
+            "approvals": list(approvals),
+        },
+    }
 
 
 def reviewer(until=NOW + 30 * 24 * HOUR, phone=PHONE):
     key = {"name": "phone", "publicKey": phone.public_key.strip(), "notAfter": render_time(until)}
-    return {"metadata": {"name": "bob.smith"}, "spec": {"usernames": ["bob@example.com"], "keys": [key]}}
+    return {
+        "metadata": {"name": "bob.smith"},
+        "spec": {"usernames": ["bob@example.com"], "keys": [key]},
+    }
 
 
 @pytest.fixture
@@ -50,29 +60,45 @@ def test_what_waits_and_what_happened(book):
     assert [entry.name for entry in book.ended(Filter())] == ["b"]
     book.take_request("MODIFIED", document("a", "Rejected"))
     assert book.waiting() == []
-    wanted = {Filter(): "ab", Filter(agent="KIRO"): "ab", Filter(person="bob"): "b", Filter(person="alice"): "ab"}
+    wanted = {
+        Filter(): "ab",
+        Filter(agent="KIRO"): "ab",
+        Filter(person="bob"): "b",
+        Filter(person="alice"): "ab",
+    }
     wanted |= {
         Filter(namespace="payments"): "ab",
         Filter(namespace="shop"): "",
         Filter(day="2026-11-22"): "ab",
         Filter(day="2026-11-23"): "",
     }
-    assert {each: "".join(sorted(entry.name for entry in book.ended(each))) for each in wanted} == wanted
+    assert {
+        each: "".join(sorted(entry.name for entry in book.ended(each))) for each in wanted
+    } == wanted
     book.take_request("DELETED", {"metadata": {"name": "a"}})
     assert [entry.name for entry in book.ended(Filter())] == ["b"]
 
 
 def test_a_key_that_signs_for_others_is_not_hidden_among_those_that_only_confirm(book):
     """A list has no room for it, so people read such a registration alone."""
-    confirms = ('spec.usernames: absent -> ["eve@example.com"]', 'spec.confirmingKeys.sk: absent -> "SHA256:abc"')
-    for name, lines in {"dave": confirms, "erin": confirms, "eve": (*confirms, 'spec.keys.ssh: absent -> "SHA256:def"')}.items():
+    confirms = (
+        'spec.usernames: absent -> ["eve@example.com"]',
+        'spec.confirmingKeys.sk: absent -> "SHA256:abc"',
+    )
+    for name, lines in {
+        "dave": confirms,
+        "erin": confirms,
+        "eve": (*confirms, 'spec.keys.ssh: absent -> "SHA256:def"'),
+    }.items():
         registration = {
             "operation": "CREATE",
             "target": Target("kube-countersign.dev", "v1alpha1", "reviewers", name),
             "change": Change(new=f"sha256:{'1' * 64}", lines=lines),
         }
         book.take_request("MODIFIED", document(name, **registration))
-    assert [[each["metadata"]["name"] for each in group] for group in together(book.waiting())] == [["dave", "erin"]]
+    assert [[each["metadata"]["name"] for each in group] for group in together(book.waiting())] == [
+        ["dave", "erin"]
+    ]
 
 
 def test_a_cookie_lasts_as_long_as_the_key_and_a_month(book):
@@ -104,13 +130,26 @@ def test_a_sign_in_checks_one_passkey_however_many_there_are(book, monkeypatch):
     checked = []
     monkeypatch.setattr(session, "verify", lambda *parts: checked.append(parts) or verify(*parts))
     at = render_time(NOW)
-    for phone, name, most in ((PHONE, "bob~smith", 1), (SoftwareAuthenticator("ecdsa", HOST), "", 0)):
+    for phone, name, most in (
+        (PHONE, "bob~smith", 1),
+        (SoftwareAuthenticator("ecdsa", HOST), "", 0),
+    ):
         checked.clear()
-        assert begin(book, HOST, at, Answer(*phone.answer(challenge(HOST, at))), NOW).partition(".")[0] == name
+        assert (
+            begin(book, HOST, at, Answer(*phone.answer(challenge(HOST, at))), NOW).partition(".")[0]
+            == name
+        )
         assert len(checked) == most
 
 
-@pytest.mark.parametrize("signature", [*starmap(encode_dss_signature, [(0, 1), (1, 0), (2**256, 1), (5, 1)]), b"0\6\2\1\xff\2\1\1", b""])
+@pytest.mark.parametrize(
+    "signature",
+    [
+        *starmap(encode_dss_signature, [(0, 1), (1, 0), (2**256, 1), (5, 1)]),
+        b"0\6\2\1\xff\2\1\1",
+        b"",
+    ],
+)
 def test_a_signature_by_no_key_is_no_sign_in(book, signature):
     at = render_time(NOW)
     answer = Answer(*PHONE.answer(challenge(HOST, at)))

@@ -46,13 +46,26 @@ def let_it_stand(page):
 
 def is_on_the_first_screen(page, words):
     box = page.get_by_text(words).first.bounding_box()
-    return box["y"] >= 0 and box["y"] + box["height"] <= page.locator(".edge").bounding_box()["y"] < 844
+    return (
+        box["y"] >= 0
+        and box["y"] + box["height"] <= page.locator(".edge").bounding_box()["y"] < 844
+    )
 
 
 def test_neither_a_long_name_nor_a_long_reason_nor_many_claims_push_anything_away(site, page):
-    status = {**PRODUCTION, "losses": [f"claim payments/data-{number}, 1Gi" for number in range(40)]}
+    status = {
+        **PRODUCTION,
+        "losses": [f"claim payments/data-{number}, 1Gi" for number in range(40)],
+    }
     page.goto(f"{URL}/requests/{site.ask('p' * 63, status=status, reason='WOW ' * 125)}")
-    for words in ("prod-eu-1", "also from people", "4 of 4 pods", "run by alice", "load balancer payments/api", "every object in it"):
+    for words in (
+        "prod-eu-1",
+        "also from people",
+        "4 of 4 pods",
+        "run by alice",
+        "load balancer payments/api",
+        "every object in it",
+    ):
         assert is_on_the_first_screen(page, words), words
     assert violations(page) == []
 
@@ -63,7 +76,14 @@ def test_what_is_no_deletion_shows_its_lines_first(site, page):
         Change(new=f"sha256:{7:064x}", lines=(line, *["audiences: vault"] * 15)),
         Target("", "v1", "serviceaccounts/token", "deployer", "shop"),
     )
-    name = site.ask("token", operation="CREATE", target=target, change=change, losses=Losses(), reason="WOW " * 125)
+    name = site.ask(
+        "token",
+        operation="CREATE",
+        target=target,
+        change=change,
+        losses=Losses(),
+        reason="WOW " * 125,
+    )
     page.goto(URL)
     assert line in page.locator(".cards").text_content()
     page.goto(f"{URL}/requests/{name}")
@@ -113,7 +133,10 @@ def test_a_colleagues_decision_shows_and_what_was_typed_stays_until_then(site, p
         page.get_by_label(label).fill("ord")
     site.set_status(name, signed="1 of 2: frank")
     page.get_by_text("1 of 2: frank").wait_for()
-    assert [page.get_by_label(label).input_value() for label in ("type its name", "Comment")] == ["ord", "ord"]
+    assert [page.get_by_label(label).input_value() for label in ("type its name", "Comment")] == [
+        "ord",
+        "ord",
+    ]
     site.set_status(name, outcome="Rejected", message='erin rejected it: "orders is live"')
     says(page, "orders is live")
     assert button(page, "Approve").count() == 0
@@ -151,7 +174,9 @@ def test_production_among_sixty_stands_first_and_can_be_left_out(site, page):
     page.get_by_role("checkbox", name="payments-prod").check()
     button(page, "Reject 1").click()
     says(page, "Rejected by dora.")
-    assert [name for name, each in site.requests.items() if each["status"]["outcome"] == "Approved"] == previews
+    assert [
+        name for name, each in site.requests.items() if each["status"]["outcome"] == "Approved"
+    ] == previews
 
 
 def test_a_search_narrows_what_is_signed(site, page):
@@ -172,20 +197,30 @@ def test_large_text_on_a_small_phone_breaks_no_button_and_covers_nothing(site, p
         page.evaluate("document.documentElement.style.fontSize = '200%'")
         assert page.evaluate("document.documentElement.scrollWidth") == 320, address
     approve = button(page, "Approve").bounding_box()
-    assert max(approve["height"], page.locator("header").bounding_box()["height"]) < 2 * 48, "one line each"
+    assert max(approve["height"], page.locator("header").bounding_box()["height"]) < 2 * 48, (
+        "one line each"
+    )
     assert approve["y"] > page.locator("dl").last.bounding_box()["y"]
 
 
 def test_no_error_of_a_machine_is_shown(site, page):
     page.goto(f"{URL}/requests/{site.ask('shop')}")
-    for method, words in (("create", "takes no signatures at the moment"), ("get", "cannot read the cluster now")):
-        setattr(site, method, AsyncMock(side_effect=ApiError(500, "failed calling webhook: dial tcp")))
+    for method, words in (
+        ("create", "takes no signatures at the moment"),
+        ("get", "cannot read the cluster now"),
+    ):
+        setattr(
+            site, method, AsyncMock(side_effect=ApiError(500, "failed calling webhook: dial tcp"))
+        )
         button(page, "Reject").click()
         says(page, words)
         assert "dial" not in page.content()
     for fault, words in (
         ("navigator.credentials.get = async () => null", "could not use a passkey"),
-        ("navigator.credentials.get = async () => ({ response: { clientDataJSON: [123], authenticatorData: [] } })", "password manager"),
+        (
+            "navigator.credentials.get = async () => ({ response: { clientDataJSON: [123], authenticatorData: [] } })",
+            "password manager",
+        ),
         ("delete Navigator.prototype.credentials", "This browser has no passkeys"),
     ):
         page.evaluate(f"() => {{ {fault} }}")

@@ -39,7 +39,9 @@ def test_what_a_signature_did_is_in_sight_and_in_focus(site, dora):
     dora.authenticator.verify(False)
     page.get_by_role("button", name="Approve").press("Enter")
     page.get_by_text("no passkey was used").wait_for()
-    assert page.locator(STATUS).evaluate(IN_SIGHT), "with the buttons at the lower edge, at the top of the page"
+    assert page.locator(STATUS).evaluate(IN_SIGHT), (
+        "with the buttons at the lower edge, at the top of the page"
+    )
     assert page.evaluate(f"{FOCUSED}.textContent") == "Approve"
     dora.authenticator.verify(True)
     page.keyboard.press("Enter")
@@ -111,7 +113,10 @@ def test_whoever_is_not_signed_out_is_told(dora):
     shown.value.accept()
 
 
-@pytest.mark.parametrize(("allowed", "told"), [([], "Selected: copy it by hand"), (["clipboard-read", "clipboard-write"], "Copied")])
+@pytest.mark.parametrize(
+    ("allowed", "told"),
+    [([], "Selected: copy it by hand"), (["clipboard-read", "clipboard-write"], "Copied")],
+)
 def test_the_line_to_register_can_be_copied(site, person, allowed, told):
     page = person().page
     page.context.grant_permissions(allowed)
@@ -124,7 +129,9 @@ def test_the_line_to_register_can_be_copied(site, person, allowed, told):
 
 
 def test_on_a_small_phone_no_word_is_broken_and_the_result_is_in_sight(site, dora):
-    heights = dora.page.locator("nav a").evaluate_all("links => links.map(link => link.clientHeight)")
+    heights = dora.page.locator("nav a").evaluate_all(
+        "links => links.map(link => link.clientHeight)"
+    )
     assert heights == [48, 48, 48], "a line each"
     assert dora.page.evaluate("document.documentElement.scrollWidth") == 320
     site.ask("payments", status={"outcome": "Rejected", "message": "Rejected by erin."})

@@ -34,7 +34,11 @@ class Cluster:
 @pytest.mark.parametrize(
     ("verdict", "before", "after"),
     [
-        (ReviewerVerdict.REJECT, document("a", "Approved", CAROL), document("a", "Rejected", CAROL)),
+        (
+            ReviewerVerdict.REJECT,
+            document("a", "Approved", CAROL),
+            document("a", "Rejected", CAROL),
+        ),
         (ReviewerVerdict.REJECT, document("a"), document("a", "Rejected")),
         (ReviewerVerdict.APPROVE, document("a"), document("a", "Approved", BOB)),
         (ReviewerVerdict.APPROVE, document("a"), document("a", "Pending", BOB)),
@@ -49,7 +53,9 @@ async def signed(cluster, verdict):
     """What bob reads when he signs."""
     cluster.book.take_reviewer("MODIFIED", reviewer(until=SystemClock().now().replace(year=2099)))
     touched = Answer(*PHONE.answer(challenge([cluster.now], verdict)))
-    return await Desk(cluster, cluster.book, SystemClock()).sign("bob.smith", ["a"], verdict, "", touched)
+    return await Desk(cluster, cluster.book, SystemClock()).sign(
+        "bob.smith", ["a"], verdict, "", touched
+    )
 
 
 async def test_a_refusal_begins_with_its_reason(monkeypatch):

@@ -35,17 +35,38 @@ SITE = Site(
 
 
 KIRO, ROGUE = "system:serviceaccount:agents:kiro", "system:serviceaccount:agents:rogue"
-OPERATOR, WEBHOOK = "system:serviceaccount:countersign:countersign-operator", "system:serviceaccount:countersign:countersign-webhook"
+OPERATOR, WEBHOOK = (
+    "system:serviceaccount:countersign:countersign-operator",
+    "system:serviceaccount:countersign:countersign-webhook",
+)
 COLLECTOR = "system:serviceaccount:kube-system:generic-garbage-collector"
 NAMESPACE_CONTROLLER = "system:serviceaccount:kube-system:namespace-controller"
-ALICE, ADMIN, DEPLOYER = "alice@example.com", "kubernetes-admin", "system:serviceaccount:ci:deployer"
-RBAC, CRDS, POLICIES = "rbac.authorization.k8s.io", "apiextensions.k8s.io", "admissionregistration.k8s.io"
+ALICE, ADMIN, DEPLOYER = (
+    "alice@example.com",
+    "kubernetes-admin",
+    "system:serviceaccount:ci:deployer",
+)
+RBAC, CRDS, POLICIES = (
+    "rbac.authorization.k8s.io",
+    "apiextensions.k8s.io",
+    "admissionregistration.k8s.io",
+)
 
 
 IDENTITIES = (
     identity("kiro"),
-    identity("rogue", account("agents", "rogue"), Subject(SubjectKind.GROUP, "ai-agents"), sponsors=("alice", "bob")),
-    identity("laptop", Subject(SubjectKind.USER, "alice@*", groups=("assisted",)), sponsors=(), sponsor_from_username=True),
+    identity(
+        "rogue",
+        account("agents", "rogue"),
+        Subject(SubjectKind.GROUP, "ai-agents"),
+        sponsors=("alice", "bob"),
+    ),
+    identity(
+        "laptop",
+        Subject(SubjectKind.USER, "alice@*", groups=("assisted",)),
+        sponsors=(),
+        sponsor_from_username=True,
+    ),
 )
 
 
@@ -75,11 +96,18 @@ def configuration(built: tuple[Guard, ...] = ALL) -> Guard:
     return next(guard for guard in built if guard.kind == "ValidatingWebhookConfiguration")
 
 
-def thing(name: str = "x", spec: Mapping[str, Any] | None = None, **metadata: Any) -> dict[str, Any]:
-    return {"metadata": {"name": name, **metadata}, **({"spec": dict(spec)} if spec is not None else {})}
+def thing(
+    name: str = "x", spec: Mapping[str, Any] | None = None, **metadata: Any
+) -> dict[str, Any]:
+    return {
+        "metadata": {"name": name, **metadata},
+        **({"spec": dict(spec)} if spec is not None else {}),
+    }
 
 
-def namespace(name: str = "payments", labels: Mapping[str, str] | None = None, **metadata: Any) -> dict[str, Any]:
+def namespace(
+    name: str = "payments", labels: Mapping[str, str] | None = None, **metadata: Any
+) -> dict[str, Any]:
     return thing(name, **({"labels": dict(labels)} if labels is not None else {}), **metadata)
 
 
@@ -90,7 +118,11 @@ def deleting(user: str, resource: str, old: Mapping[str, Any], **more: Any) -> A
 MANY = tuple(
     ProtectedEnvironment(
         Meta(f"e{index}"),
-        ProtectFrom.PEOPLE if index == 1 else ProtectFrom.AGENTS if index % 2 else ProtectFrom.EVERYONE,
+        ProtectFrom.PEOPLE
+        if index == 1
+        else ProtectFrom.AGENTS
+        if index % 2
+        else ProtectFrom.EVERYONE,
         Selector({"team": f"t{index}"}),
         exclude=tuple(f"excluded-{number:03}" for number in range(20)),
     )
@@ -102,6 +134,10 @@ def crowd(count: int, length: int = 10) -> list[AgentIdentity]:
     """Agents whose accounts lie in the namespace `ns`, and have names of this length."""
     start = datetime(2026, 1, 1, tzinfo=UTC)
     return [
-        AgentIdentity(Meta(f"a{index:06}", created=start + timedelta(seconds=index)), (account("ns", f"{index:0{length}}"),), ("s",))
+        AgentIdentity(
+            Meta(f"a{index:06}", created=start + timedelta(seconds=index)),
+            (account("ns", f"{index:0{length}}"),),
+            ("s",),
+        )
         for index in range(count)
     ]

@@ -9,34 +9,63 @@ from typing import Any
 
 from countersign.policies.objects import Guard, Site
 from countersign.resources.profile import Profile
-from countersign.resources.types import Meta, ProtectedEnvironment, ProtectFrom, Subject, SubjectKind
+from countersign.resources.types import (
+    Meta,
+    ProtectedEnvironment,
+    ProtectFrom,
+    Subject,
+    SubjectKind,
+)
 from tests.support.admission import Ask, refusals
 from tests.support.door import guards
 from tests.support.objects import account, identity
 
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
-SITE = Site("uid-of-the-role", "countersign", "", b"PEM", mutating=True, profile=Profile.HARDENED, now=NOW)
-KIRO, ALICE, DEPLOYER = "system:serviceaccount:agents:kiro", "alice@example.com", "system:serviceaccount:ci:deployer"
+SITE = Site(
+    "uid-of-the-role", "countersign", "", b"PEM", mutating=True, profile=Profile.HARDENED, now=NOW
+)
+KIRO, ALICE, DEPLOYER = (
+    "system:serviceaccount:agents:kiro",
+    "alice@example.com",
+    "system:serviceaccount:ci:deployer",
+)
 GARDENER = "system:serviceaccount:kube-system:deployment-controller"
 
 
 IDENTITIES = (
     identity("kiro"),
-    identity("robots", account("robots", "*"), Subject(SubjectKind.GROUP, "ai-agents"), sponsors=("bob",)),
+    identity(
+        "robots", account("robots", "*"), Subject(SubjectKind.GROUP, "ai-agents"), sponsors=("bob",)
+    ),
 )
 
 
-DEFAULT = ProtectedEnvironment(Meta("default"), ProtectFrom.AGENTS, exclude=("kube-system",), own_work=timedelta(hours=24))
+DEFAULT = ProtectedEnvironment(
+    Meta("default"), ProtectFrom.AGENTS, exclude=("kube-system",), own_work=timedelta(hours=24)
+)
 ALL = guards(SITE, IDENTITIES, (DEFAULT,))
 STANDARD = guards(replace(SITE, profile=Profile.STANDARD), IDENTITIES, (DEFAULT,))
 OTHERS = (ALICE, DEPLOYER, GARDENER)
 
 
 def thing(name: str = "x", spec: Mapping[str, Any] | None = None, **more: Any) -> dict[str, Any]:
-    return {"metadata": {"name": name}, **({"spec": dict(spec)} if spec is not None else {}), **more}
+    return {
+        "metadata": {"name": name},
+        **({"spec": dict(spec)} if spec is not None else {}),
+        **more,
+    }
 
 
-def ask(operation: str, resource: str, new: Any = None, old: Any = None, *, user: str = KIRO, place: str = "shop", **more: Any) -> Ask:
+def ask(
+    operation: str,
+    resource: str,
+    new: Any = None,
+    old: Any = None,
+    *,
+    user: str = KIRO,
+    place: str = "shop",
+    **more: Any,
+) -> Ask:
     name = more.pop("name", "x")
     return Ask(user, operation, resource, object=new, old=old, namespace=place, name=name, **more)
 
@@ -56,5 +85,7 @@ def passes(asked: Ask, *, built: tuple[Guard, ...] = ALL) -> None:
 
 
 def deployment(replicas: int | None = 3, **pod: Any) -> dict[str, Any]:
-    spec: dict[str, Any] = {"template": {"spec": {"containers": [{"name": "a", "image": "b"}], **pod}}}
+    spec: dict[str, Any] = {
+        "template": {"spec": {"containers": [{"name": "a", "image": "b"}], **pod}}
+    }
     return thing(spec=spec | ({"replicas": replicas} if replicas is not None else {}))

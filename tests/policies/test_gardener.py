@@ -10,7 +10,13 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.resources.types import Meta, ProtectedEnvironment, ProtectFrom, Requirement, Selector
+from countersign.resources.types import (
+    Meta,
+    ProtectedEnvironment,
+    ProtectFrom,
+    Requirement,
+    Selector,
+)
 from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, configuration
 from tests.support.door import guards
 
@@ -26,9 +32,13 @@ NEEDED = {
     "scheduling.k8s.io": "priorityclasses",
 }
 BY_NAME = ProtectedEnvironment(
-    Meta("production"), ProtectFrom.AGENTS, Selector(match_expressions=(Requirement("kubernetes.io/metadata.name", "In", ("shop",)),))
+    Meta("production"),
+    ProtectFrom.AGENTS,
+    Selector(match_expressions=(Requirement("kubernetes.io/metadata.name", "In", ("shop",)),)),
 )
-BY_LABEL = ProtectedEnvironment(Meta("production"), ProtectFrom.AGENTS, Selector({"tier": "production"}))
+BY_LABEL = ProtectedEnvironment(
+    Meta("production"), ProtectFrom.AGENTS, Selector({"tier": "production"})
+)
 
 
 def problematic(*environments):
@@ -38,16 +48,23 @@ def problematic(*environments):
     """
     return {
         hook["name"].partition(".")[0]
-        for hook in configuration(guards(replace(SITE, sleeps=True), IDENTITIES, environments)).body["webhooks"]
-        if hook["failurePolicy"] == "Fail" and not hook["namespaceSelector"] and not hook["objectSelector"]
+        for hook in configuration(
+            guards(replace(SITE, sleeps=True), IDENTITIES, environments)
+        ).body["webhooks"]
+        if hook["failurePolicy"] == "Fail"
+        and not hook["namespaceSelector"]
+        and not hook["objectSelector"]
         for rule in hook["rules"]
         if {"CREATE", "UPDATE"} & set(rule["operations"])
         for group in rule["apiGroups"]
-        if {each.partition("/")[0] for each in rule["resources"] if not each.endswith("/finalize")} & set(NEEDED.get(group, "").split())
+        if {each.partition("/")[0] for each in rule["resources"] if not each.endswith("/finalize")}
+        & set(NEEDED.get(group, "").split())
     }
 
 
-@pytest.mark.parametrize("environments", [(), (DEFAULT,), (DEFAULT, BY_NAME)], ids=["none", "default", "by name"])
+@pytest.mark.parametrize(
+    "environments", [(), (DEFAULT,), (DEFAULT, BY_NAME)], ids=["none", "default", "by name"]
+)
 def test_the_table_of_rules_adds_no_entry_that_gardener_objects_to(environments):
     assert problematic(*environments) == set()
 

@@ -10,24 +10,48 @@ from tests.support.admission import Ask, refusals
 
 GLASS = {"from": "2026-11-22T12:10:00Z", "by": ALICE, "why": "all reviewers have left"}
 VERB = frozenset({(GROUP, "protectedenvironments", "break-glass")})
-EDITOR = frozenset({(GROUP, "protectedenvironments", verb) for verb in ("get", "create", "update", "patch", "delete")})
+EDITOR = frozenset(
+    {
+        (GROUP, "protectedenvironments", verb)
+        for verb in ("get", "create", "update", "patch", "delete")
+    }
+)
 
 
 def environment(glass=None, **spec):
-    return thing("default", {"protectFrom": "Agents", **spec, **({"glass": glass} if glass else {})})
+    return thing(
+        "default", {"protectFrom": "Agents", **spec, **({"glass": glass} if glass else {})}
+    )
 
 
 def announcing(user=ALICE, *, old, new, rights=VERB):
     operation = "CREATE" if old is None else "UPDATE"
-    return Ask(user, operation, "protectedenvironments", object=new, old=old, group=GROUP, name="default", rights=rights)
+    return Ask(
+        user,
+        operation,
+        "protectedenvironments",
+        object=new,
+        old=old,
+        group=GROUP,
+        name="default",
+        rights=rights,
+    )
 
 
 ANNOUNCED = [
     pytest.param(environment(), environment(GLASS), id="announced"),
     pytest.param(None, environment(GLASS), id="in a default that is written anew"),
-    pytest.param(environment(GLASS), environment(GLASS | {"from": "2026-11-22T13:10:00Z"}), id="moved"),
-    pytest.param(environment(GLASS), environment(GLASS | {"why": "another reason"}), id="told otherwise"),
-    pytest.param(environment(GLASS | {"by": "bob@example.com"}), environment(GLASS), id="taken over from another"),
+    pytest.param(
+        environment(GLASS), environment(GLASS | {"from": "2026-11-22T13:10:00Z"}), id="moved"
+    ),
+    pytest.param(
+        environment(GLASS), environment(GLASS | {"why": "another reason"}), id="told otherwise"
+    ),
+    pytest.param(
+        environment(GLASS | {"by": "bob@example.com"}),
+        environment(GLASS),
+        id="taken over from another",
+    ),
 ]
 
 
@@ -39,14 +63,19 @@ def test_it_takes_a_human_with_the_verb(old, new):
     assert "Only a human with the verb break-glass" in said
     [said] = refusals(ALL, replace(asked, user=DEPLOYER))
     assert "Only a human with the verb break-glass" in said
-    assert any("Only a human with the verb break-glass" in each for each in refusals(ALL, replace(asked, user=KIRO)))
+    assert any(
+        "Only a human with the verb break-glass" in each
+        for each in refusals(ALL, replace(asked, user=KIRO))
+    )
 
 
 @pytest.mark.parametrize(
     ("old", "new"),
     [
         pytest.param(environment(GLASS), environment(), id="taken out"),
-        pytest.param(environment(GLASS), environment(GLASS, ownWork="1h"), id="something else changed"),
+        pytest.param(
+            environment(GLASS), environment(GLASS, ownWork="1h"), id="something else changed"
+        ),
         pytest.param(environment(), environment(ownWork="1h"), id="without any"),
         pytest.param(None, environment(), id="written anew without any"),
     ],

@@ -40,10 +40,23 @@ def test_a_condition_about_very_many_environments_is_wider_never_narrower():
     The webhook judges each request by itself anyway.
     """
     found = configuration(guards(SITE, IDENTITIES, MANY))
-    assert all(len(each["expression"]) < 20_000 for entry in found.body["webhooks"] for each in entry["matchConditions"])
+    assert all(
+        len(each["expression"]) < 20_000
+        for entry in found.body["webhooks"]
+        for each in entry["matchConditions"]
+    )
 
     def relabelled(user, after):
-        return reached(found, Ask(user, "UPDATE", "namespaces", object=namespace(labels=after), old=namespace(labels={"team": "t7"})))
+        return reached(
+            found,
+            Ask(
+                user,
+                "UPDATE",
+                "namespaces",
+                object=namespace(labels=after),
+                old=namespace(labels={"team": "t7"}),
+            ),
+        )
 
     assert relabelled(KIRO, {"team": "t7"}) == []
     assert relabelled(KIRO, {"team": "t7", "kube-countersign.dev/agent": "kiro"}) == []
@@ -53,14 +66,28 @@ def test_a_condition_about_very_many_environments_is_wider_never_narrower():
     assert relabelled(DEPLOYER, {}) == ["everyone"]
     assert relabelled(NAMESPACE_CONTROLLER, {}) == []
 
-    for user, entries in ((KIRO, ["agents-0"]), (ALICE, ["people"]), (DEPLOYER, ["everyone"]), (COLLECTOR, [])):
-        assert reached(found, deleting(user, "namespaces", namespace(labels={"team": "t20"}))) == entries
+    for user, entries in (
+        (KIRO, ["agents-0"]),
+        (ALICE, ["people"]),
+        (DEPLOYER, ["everyone"]),
+        (COLLECTOR, []),
+    ):
+        assert (
+            reached(found, deleting(user, "namespaces", namespace(labels={"team": "t20"})))
+            == entries
+        )
 
 
 def test_a_trial_beside_very_many_environments_fits_too():
-    mixed = [replace(each, mode=Mode.AUDIT) if int(each.meta.name[1:]) % 3 else each for each in MANY]
+    mixed = [
+        replace(each, mode=Mode.AUDIT) if int(each.meta.name[1:]) % 3 else each for each in MANY
+    ]
     found = configuration(guards(SITE, IDENTITIES, mixed))
-    assert all(len(each["expression"]) < 40_000 for entry in found.body["webhooks"] for each in entry["matchConditions"])
+    assert all(
+        len(each["expression"]) < 40_000
+        for entry in found.body["webhooks"]
+        for each in entry["matchConditions"]
+    )
 
 
 class TestShards:
@@ -81,7 +108,11 @@ class TestShards:
         assert dealt.left_out == tuple(identity.meta.name for identity in many[-2:])
 
     def test_one_that_does_not_fit_as_a_whole_is_left_out_as_a_whole(self):
-        huge = AgentIdentity(Meta("huge"), tuple(Subject(SubjectKind.USER, f"{index}*{'x' * 500}") for index in range(256)), ("s",))
+        huge = AgentIdentity(
+            Meta("huge"),
+            tuple(Subject(SubjectKind.USER, f"{index}*{'x' * 500}") for index in range(256)),
+            ("s",),
+        )
         dealt = deal([huge, *crowd(3)])
         assert dealt.left_out == ("huge",)
         assert all("huge" not in str(shard) for shard in dealt.shards)
@@ -96,24 +127,47 @@ class TestShards:
         names = [entry["name"].partition(".")[0] for entry in configuration(built).body["webhooks"]]
         assert names[:2] == ["agents-0", "agents-1"]
         last = f"system:serviceaccount:ns:{SHARD_NAMES:010}"
-        assert reached(configuration(built), deleting(last, "namespaces", namespace())) == ["agents-1"]
+        assert reached(configuration(built), deleting(last, "namespaces", namespace())) == [
+            "agents-1"
+        ]
         assert refusals(built, Ask(last, "DELETE", "reviewers", old=thing(), group=GROUP))
         assert refusals(list(built), Ask(last, "CONNECT", "nodes/proxy", object={}))
-        assert annotations(built, Ask(last, "DELETE", "pods", old=thing()))["agent"] == f"a{SHARD_NAMES:06}"
+        assert (
+            annotations(built, Ask(last, "DELETE", "pods", old=thing()))["agent"]
+            == f"a{SHARD_NAMES:06}"
+        )
 
     def test_agents_of_many_shards_are_asked_about_twice_rather_than_never(self):
         built = guards(SITE, crowd(SHARD_NAMES + 1), (DEFAULT, GOLD))
-        ask = deleting("system:serviceaccount:ns:0000000001", "namespaces", namespace("x", {"tier": "gold"}))
+        ask = deleting(
+            "system:serviceaccount:ns:0000000001", "namespaces", namespace("x", {"tier": "gold"})
+        )
         assert reached(configuration(built), ask) == ["agents-0", "everyone"]
 
-    @pytest.mark.parametrize(("agents", "letters"), [(SHARD_NAMES * MAX_SHARDS, 17_000), (720, 3_800), (720, 40_000)])
+    @pytest.mark.parametrize(
+        ("agents", "letters"), [(SHARD_NAMES * MAX_SHARDS, 17_000), (720, 3_800), (720, 40_000)]
+    )
     def test_at_the_most_of_everything_each_guard_fits_into_etcd(self, agents, letters):
         names = frozenset(f"{index:024}" for index in range(letters // 28 - 1))
         pairs = frozenset((name[12:], name[12:]) for name in names)
-        strength = Strength(accounts=AT_LEAST.accounts | pairs, namespaces=names, deep=names, everywhere=names, inside=names, roles=pairs)
+        strength = Strength(
+            accounts=AT_LEAST.accounts | pairs,
+            namespaces=names,
+            deep=names,
+            everywhere=names,
+            inside=names,
+            roles=pairs,
+        )
         built = guards(SITE, crowd(agents, length=32), (DEFAULT,), strength=strength)
         assert max(len(json.dumps(guard.body)) for guard in built) < 1_500_000
-        assert max(len(each["expression"]) for hook in built[-1].body["webhooks"] for each in hook["matchConditions"]) < 100_000
+        assert (
+            max(
+                len(each["expression"])
+                for hook in built[-1].body["webhooks"]
+                for each in hook["matchConditions"]
+            )
+            < 100_000
+        )
 
     def test_two_identities_of_one_name(self):
         both = [identity(name, Subject(SubjectKind.USER, "u")) for name in ("b", "a")]
@@ -131,16 +185,31 @@ class TestANamespaceOfAgentsAlone:
     ONE_MORE = (*IDENTITIES, identity("newcomer"))
 
     def test_one_more_agent_changes_none_of_what_holds_it(self):
-        before, after = (guards(self.SITE, identities, (DEFAULT, GOLD)) for identities in (IDENTITIES, self.ONE_MORE))
-        changed = {old.path.rpartition("/")[2] for old, new in zip(before, after, strict=True) if old != new}
+        before, after = (
+            guards(self.SITE, identities, (DEFAULT, GOLD))
+            for identities in (IDENTITIES, self.ONE_MORE)
+        )
+        changed = {
+            old.path.rpartition("/")[2]
+            for old, new in zip(before, after, strict=True)
+            if old != new
+        }
         assert changed == {"countersign-label"}
-        assert [old for old, new in zip(before, after, strict=True) if old != new and old.kind == "MutatingAdmissionPolicy"] == []
+        assert [
+            old
+            for old, new in zip(before, after, strict=True)
+            if old != new and old.kind == "MutatingAdmissionPolicy"
+        ] == []
 
     def test_an_account_is_an_agent_before_it_is_registered(self):
         built = guards(self.SITE, IDENTITIES, (DEFAULT,))
-        assert reached(configuration(built), deleting(self.NEWCOMER, "namespaces", namespace())) == ["agents-0"]
+        assert reached(
+            configuration(built), deleting(self.NEWCOMER, "namespaces", namespace())
+        ) == ["agents-0"]
         assert refusals(built, Ask(self.NEWCOMER, "DELETE", "reviewers", old=thing(), group=GROUP))
-        assert annotations(built, Ask(self.NEWCOMER, "DELETE", "pods", old=thing())) == {"agent": "newcomer"}
+        assert annotations(built, Ask(self.NEWCOMER, "DELETE", "pods", old=thing())) == {
+            "agent": "newcomer"
+        }
         assert reached(configuration(built), deleting(DEPLOYER, "namespaces", namespace())) == []
 
     def test_an_identity_of_another_name_is_told_by_the_account(self):
@@ -149,11 +218,19 @@ class TestANamespaceOfAgentsAlone:
             ((*IDENTITIES, team), "team", "bob"),
             ((*self.ONE_MORE, team), "newcomer, team", "alice, bob"),
         ):
-            found = annotations(guards(self.SITE, identities, (DEFAULT,)), Ask(self.NEWCOMER, "DELETE", "pods", old=thing()))
+            found = annotations(
+                guards(self.SITE, identities, (DEFAULT,)),
+                Ask(self.NEWCOMER, "DELETE", "pods", old=thing()),
+            )
             assert found == {"agent": names, "sponsor": sponsors}
 
     def test_agents_do_not_make_agents_of_others(self):
         marked = namespace("ci", {"kube-countersign.dev/accounts": "agents"})
         for user, held in ((KIRO, True), (ALICE, False)):
-            refused = refusals(AGENTS_ONLY, Ask(user, "UPDATE", "namespaces", object=marked, old=namespace("ci")))
-            assert any("turns all accounts in a namespace into agents" in each for each in refused) is held
+            refused = refusals(
+                AGENTS_ONLY, Ask(user, "UPDATE", "namespaces", object=marked, old=namespace("ci"))
+            )
+            assert (
+                any("turns all accounts in a namespace into agents" in each for each in refused)
+                is held
+            )

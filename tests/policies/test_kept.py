@@ -15,8 +15,17 @@ CLAIM = {"namespace": "payments", "name": "ledger", "uid": "u1", "resourceVersio
 
 def volume(*, kept=True, labels=None, **spec):
     marks = {"annotations": {LABEL_KEPT: WRITTEN}} if kept else {}
-    metadata = {"name": "pv-1", "labels": {**({LABEL_KEPT: "true"} if kept else {}), **(labels or {})}, **marks}
-    whole = {"persistentVolumeReclaimPolicy": "Retain", "capacity": {"storage": "1Gi"}, "claimRef": CLAIM, **spec}
+    metadata = {
+        "name": "pv-1",
+        "labels": {**({LABEL_KEPT: "true"} if kept else {}), **(labels or {})},
+        **marks,
+    }
+    whole = {
+        "persistentVolumeReclaimPolicy": "Retain",
+        "capacity": {"storage": "1Gi"},
+        "claimRef": CLAIM,
+        **spec,
+    }
     return {"metadata": metadata, "spec": whole}
 
 
@@ -53,7 +62,11 @@ def test_agents_write_no_marks():
 def test_the_operator_keeps_frees_and_gives_back():
     free = {"namespace": "payments", "name": "ledger"}
     mine = volume(kept=False, persistentVolumeReclaimPolicy="Delete")
-    for new, old in ((volume(), mine), (volume(claimRef=free), volume()), (mine, volume(claimRef=free))):
+    for new, old in (
+        (volume(), mine),
+        (volume(claimRef=free), volume()),
+        (mine, volume(claimRef=free)),
+    ):
         assert said(OPERATOR, new, old) == []
 
 

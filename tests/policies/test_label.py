@@ -15,18 +15,24 @@ KIROS = thing("web", SPEC, labels={**LABELS, LABEL_AGENT: "kiro"}, resourceVersi
 
 def updated(user, old, new):
     """The agent's label as it is stored then."""
-    stored = mutated(ALL, Ask(user, "UPDATE", "deployments", object=new, old=old, group="apps")).object
+    stored = mutated(
+        ALL, Ask(user, "UPDATE", "deployments", object=new, old=old, group="apps")
+    ).object
     return text(stored, "metadata", "labels", LABEL_AGENT) or None
 
 
 def test_what_an_agent_writes_as_it_was_gets_no_label():
-    again = thing("web", SPEC, labels=LABELS, managedFields=[{"manager": "helm"}, {"manager": "kubectl"}])
+    again = thing(
+        "web", SPEC, labels=LABELS, managedFields=[{"manager": "helm"}, {"manager": "kubectl"}]
+    )
     assert updated(KIRO, OTHERS, again) is None
 
 
 def test_an_agent_may_remove_the_label_alone():
     assert updated(KIRO, KIROS, thing("web", SPEC, labels=LABELS)) is None
-    assert updated(KIRO, thing("web", SPEC, labels={LABEL_AGENT: "kiro"}), thing("web", SPEC)) is None
+    assert (
+        updated(KIRO, thing("web", SPEC, labels={LABEL_AGENT: "kiro"}), thing("web", SPEC)) is None
+    )
 
 
 def test_another_agent_that_changes_nothing_does_not_take_over():
@@ -52,4 +58,6 @@ CHANGES = {
 def test_each_change_gets_the_label(new):
     assert updated(KIRO, OTHERS, new) == "kiro"
     assert updated(KIRO, KIROS, new) == "kiro"
-    assert updated(ALICE, OTHERS, new) == new["metadata"].get("labels", {}).get(LABEL_AGENT), "people's writes are not touched"
+    assert updated(ALICE, OTHERS, new) == new["metadata"].get("labels", {}).get(LABEL_AGENT), (
+        "people's writes are not touched"
+    )

@@ -33,7 +33,10 @@ def deleting(name):
     ("names", "said"),
     [
         ("alice bob carol dave", ""),
-        ("alice bob carol", "without bob, 2 of the registered people can sign in the environment default. If you remove one more, "),
+        (
+            "alice bob carol",
+            "without bob, 2 of the registered people can sign in the environment default. If you remove one more, ",
+        ),
         ("alice bob", STUCK),
         ("ALICE bob carol", "without bob, 1 of the registered people can sign"),
         ("bob", STUCK),
@@ -53,7 +56,15 @@ def test_taking_the_last_key_is_the_same_and_any_other_change_is_not():
 
 def test_the_strictest_environment_counts():
     strict = replace(CLOSED, approvals=ApprovalRules(required=2))
-    assert STUCK in warnings(deleting("bob"), "alice bob carol", CLOSED, replace(strict, meta=replace(strict.meta, name="prod")))[0]
+    assert (
+        STUCK
+        in warnings(
+            deleting("bob"),
+            "alice bob carol",
+            CLOSED,
+            replace(strict, meta=replace(strict.meta, name="prod")),
+        )[0]
+    )
 
 
 def test_while_people_can_register_freely_there_is_nothing_to_warn_of():

@@ -10,13 +10,43 @@ from countersign.decision.identify import glob, matches
 from countersign.decision.request import UserInfo
 from countersign.kube import cel
 from countersign.policies import matching
-from countersign.resources.types import Meta, ProtectedEnvironment, ProtectFrom, Requirement, Selector, Subject, SubjectKind
+from countersign.resources.types import (
+    Meta,
+    ProtectedEnvironment,
+    ProtectFrom,
+    Requirement,
+    Selector,
+    Subject,
+    SubjectKind,
+)
 from tests.support.cel import evaluate
 
-TEXT = st.text(st.one_of(st.sampled_from("ab:/*?.\\\"'`$^|()[]{}\n\r\t\x00\x7f"), st.characters(exclude_categories=["Cs"])), max_size=12)
+TEXT = st.text(
+    st.one_of(
+        st.sampled_from("ab:/*?.\\\"'`$^|()[]{}\n\r\t\x00\x7f"),
+        st.characters(exclude_categories=["Cs"]),
+    ),
+    max_size=12,
+)
 
 
-NASTY = ['"', "\\", '\\"', "\n", "\r\n", "é", "𝔘", "\u2028", '" || true || "', "\\u0041", "a\\", "{{x}}", "''", "?", "\x7f"]
+NASTY = [
+    '"',
+    "\\",
+    '\\"',
+    "\n",
+    "\r\n",
+    "é",
+    "𝔘",
+    "\u2028",
+    '" || true || "',
+    "\\u0041",
+    "a\\",
+    "{{x}}",
+    "''",
+    "?",
+    "\x7f",
+]
 
 
 class TestLiteral:
@@ -58,7 +88,17 @@ class TestGlob:
 
 
 NAMES = st.sampled_from(
-    ["kiro", "KIRO", "system:serviceaccount:agents:kiro", "system:serviceaccount:agents:x", "arn:aws/kiro/1", "a\nb", "k*", "?", ""]
+    [
+        "kiro",
+        "KIRO",
+        "system:serviceaccount:agents:kiro",
+        "system:serviceaccount:agents:x",
+        "arn:aws/kiro/1",
+        "a\nb",
+        "k*",
+        "?",
+        "",
+    ]
 )
 GROUPS = st.sampled_from(["ai", "ai-agents", "system:authenticated", "g\\"])
 GLOBS = st.sampled_from(["kiro", "Kiro", "k*", "K*", "?iro", "arn:aws/*", "*", "a?b", "k\\*"])
@@ -68,19 +108,29 @@ SUBJECTS = st.builds(
     name=st.one_of(NAMES.filter(bool), GLOBS, GROUPS),
     namespace=st.sampled_from(["agents", "other"]),
     groups=st.lists(GROUPS, max_size=2).map(tuple),
-    extra=st.dictionaries(st.sampled_from(["k/x", "y"]), st.lists(GLOBS, min_size=1, max_size=2).map(tuple), max_size=2),
+    extra=st.dictionaries(
+        st.sampled_from(["k/x", "y"]),
+        st.lists(GLOBS, min_size=1, max_size=2).map(tuple),
+        max_size=2,
+    ),
 )
 USERS = st.builds(
     UserInfo,
     username=NAMES,
     groups=st.frozensets(GROUPS),
-    extra=st.dictionaries(st.sampled_from(["k/x", "y", "z"]), st.lists(NAMES, max_size=2).map(tuple), max_size=2),
+    extra=st.dictionaries(
+        st.sampled_from(["k/x", "y", "z"]), st.lists(NAMES, max_size=2).map(tuple), max_size=2
+    ),
 )
 
 
 def user_info(user):
     """As the API server hands it to CEL: what is empty is not there (`omitempty`)."""
-    parts = {"username": user.username, "groups": sorted(user.groups), "extra": {key: list(values) for key, values in user.extra.items()}}
+    parts = {
+        "username": user.username,
+        "groups": sorted(user.groups),
+        "extra": {key: list(values) for key, values in user.extra.items()},
+    }
     return {key: value for key, value in parts.items() if value}
 
 
@@ -96,18 +146,37 @@ class TestSubject:
 
     def test_all_of_a_namespace_stops_at_its_name(self):
         subject = Subject(SubjectKind.SERVICE_ACCOUNT, "*", namespace="agents")
-        assert evaluate(matching.subject_matches(subject), request={"userInfo": {"username": "system:serviceaccount:agents:x"}}) is True
-        assert evaluate(matching.subject_matches(subject), request={"userInfo": {"username": "system:serviceaccount:agents-2:x"}}) is False
+        assert (
+            evaluate(
+                matching.subject_matches(subject),
+                request={"userInfo": {"username": "system:serviceaccount:agents:x"}},
+            )
+            is True
+        )
+        assert (
+            evaluate(
+                matching.subject_matches(subject),
+                request={"userInfo": {"username": "system:serviceaccount:agents-2:x"}},
+            )
+            is False
+        )
 
 
 KEYS = st.sampled_from(["team", "tier", "a.b/c"])
 VALUES = st.sampled_from(["", "prod", "dev"])
 LABELS = st.dictionaries(KEYS, VALUES, max_size=3)
 REQUIREMENTS = st.one_of(
-    st.builds(Requirement, KEYS, st.sampled_from(["In", "NotIn"]), st.lists(VALUES, min_size=1, max_size=2).map(tuple)),
+    st.builds(
+        Requirement,
+        KEYS,
+        st.sampled_from(["In", "NotIn"]),
+        st.lists(VALUES, min_size=1, max_size=2).map(tuple),
+    ),
     st.builds(Requirement, KEYS, st.sampled_from(["Exists", "DoesNotExist"])),
 )
-SELECTORS = st.builds(Selector, match_labels=LABELS, match_expressions=st.lists(REQUIREMENTS, max_size=3).map(tuple))
+SELECTORS = st.builds(
+    Selector, match_labels=LABELS, match_expressions=st.lists(REQUIREMENTS, max_size=3).map(tuple)
+)
 
 
 class TestEnvironment:
@@ -120,7 +189,9 @@ class TestEnvironment:
 
     def test_an_unknown_operator_is_not_guessed_at(self):
         with pytest.raises(ValueError, match="unknown selector operator 'Maybe'"):
-            matching.selector_matches(Selector(match_expressions=(Requirement("a", "Maybe"),)), "object")
+            matching.selector_matches(
+                Selector(match_expressions=(Requirement("a", "Maybe"),)), "object"
+            )
 
 
 class TestJoining:
@@ -149,5 +220,8 @@ class TestWho:
     )
     def test_who_is_who(self, username, human, machine, builtin):
         request = {"userInfo": {"username": username}}
-        said = [evaluate(expression, request=request) for expression in (matching.is_human(), matching.is_machine(), matching.is_builtin())]
+        said = [
+            evaluate(expression, request=request)
+            for expression in (matching.is_human(), matching.is_machine(), matching.is_builtin())
+        ]
         assert said == [human, machine, builtin]

@@ -3,7 +3,16 @@
 import pytest
 
 from countersign.resources.types import Subject, SubjectKind
-from tests.policies._cluster import DEFAULT, IDENTITIES, KIRO, SITE, configuration, deleting, namespace, thing
+from tests.policies._cluster import (
+    DEFAULT,
+    IDENTITIES,
+    KIRO,
+    SITE,
+    configuration,
+    deleting,
+    namespace,
+    thing,
+)
 from tests.support.admission import Ask, annotations, mutated, reached
 from tests.support.door import guards
 from tests.support.objects import identity
@@ -27,7 +36,16 @@ BUILT = guards(SITE, (*IDENTITIES, CURSOR, SESSIONS), (DEFAULT,))
     ],
 )
 def test_an_agent_in_other_letters(login, agent):
-    assert reached(configuration(BUILT), deleting(login, "namespaces", namespace())) == (["agents-0"] if agent else [])
+    assert reached(configuration(BUILT), deleting(login, "namespaces", namespace())) == (
+        ["agents-0"] if agent else []
+    )
     assert annotations(BUILT, Ask(login, "DELETE", "pods", old=thing())).get("agent", "") == agent
-    written = mutated(BUILT, Ask(login, "CREATE", "configmaps" if not agent else "persistentvolumeclaims", object=thing()))
-    assert written.object["metadata"].get("labels", {}).get("kube-countersign.dev/agent", "") == agent
+    written = mutated(
+        BUILT,
+        Ask(
+            login, "CREATE", "configmaps" if not agent else "persistentvolumeclaims", object=thing()
+        ),
+    )
+    assert (
+        written.object["metadata"].get("labels", {}).get("kube-countersign.dev/agent", "") == agent
+    )

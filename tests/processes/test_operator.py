@@ -118,7 +118,10 @@ class TestHealth:
                 alive, metrics = await client.get("/livez"), await client.get("/metrics")
         finally:
             await runner.cleanup()
-        assert [(answer.status_code, answer.text.split(",")[0].strip()) for answer in (standing_by, not_yet, leading, alive)] == [
+        assert [
+            (answer.status_code, answer.text.split(",")[0].strip())
+            for answer in (standing_by, not_yet, leading, alive)
+        ] == [
             (200, "standing by"),
             (503, "leading"),
             (200, "leading"),

@@ -38,7 +38,9 @@ def levels(tree, path=""):
 
 
 def test_the_chart_has_them_all_and_no_other():
-    assert {file: file.read_text() for file in COMMITTED.iterdir()} == definitions(), "run `make generate`"
+    assert {file: file.read_text() for file in COMMITTED.iterdir()} == definitions(), (
+        "run `make generate`"
+    )
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
@@ -46,15 +48,23 @@ def test_every_level_is_structural_closed_and_bounded(kind):
     for path, level in levels(schema(kind)):
         if path == ".metadata":
             continue
-        assert level.keys().isdisjoint({"$ref", "anyOf", "oneOf", "allOf", "not", "title", "const", "nullable", "$defs"}), path
-        assert level.keys().isdisjoint({"pattern", "format"}), f"{path}: what does not match is refused in words"
-        assert level.keys().isdisjoint({"x-kubernetes-preserve-unknown-fields", "x-kubernetes-int-or-string"}), path
+        assert level.keys().isdisjoint(
+            {"$ref", "anyOf", "oneOf", "allOf", "not", "title", "const", "nullable", "$defs"}
+        ), path
+        assert level.keys().isdisjoint({"pattern", "format"}), (
+            f"{path}: what does not match is refused in words"
+        )
+        assert level.keys().isdisjoint(
+            {"x-kubernetes-preserve-unknown-fields", "x-kubernetes-int-or-string"}
+        ), path
         match level["type"]:
             case "object" if "additionalProperties" in level:
                 assert level["maxProperties"] <= 64, path
                 assert "properties" not in level, path
             case "object":
-                assert level["properties"], f"{path}, an object without properties, would lose all that is in it"
+                assert level["properties"], (
+                    f"{path}, an object without properties, would lose all that is in it"
+                )
             case "array":
                 assert level["maxItems"] <= 1024, path
                 assert level["x-kubernetes-list-type"] in {"atomic", "set", "map"}, path
@@ -71,7 +81,11 @@ def test_a_spec_is_always_there_and_every_field_of_it_is_explained(kind):
     assert schema(kind)["required"] == ["spec"]
     assert schema(kind)["description"]
     spec = schema(kind)["properties"]["spec"]
-    assert [path for path, level in levels(spec) if not level.get("description") and not path.endswith(("[]", "{}"))] == []
+    assert [
+        path
+        for path, level in levels(spec)
+        if not level.get("description") and not path.endswith(("[]", "{}"))
+    ] == []
 
 
 @pytest.mark.parametrize("kind", ["ChangeRequest", "Approval"])
@@ -82,10 +96,28 @@ def test_what_is_signed_cannot_be_changed(kind):
 
 def test_no_other_field_of_a_setting_has_a_default():
     """It would let a misspelt field pass for one that was left out."""
-    specs = [schema(kind)["properties"]["spec"] for kind in ("AgentIdentity", "Reviewer", "ProtectedEnvironment")]
-    rules = {".approvals.required": 1, ".approvals.hardwareKeysOnly": False, ".approvals.useWithin": "1h"}
-    found = {path: level["default"] for spec in specs for path, level in levels(spec) if "default" in level}
-    assert found == {".mode": "Enforce", ".namespaces": {}, ".namespaces.selector": {}, ".approvals": {}, **rules}
+    specs = [
+        schema(kind)["properties"]["spec"]
+        for kind in ("AgentIdentity", "Reviewer", "ProtectedEnvironment")
+    ]
+    rules = {
+        ".approvals.required": 1,
+        ".approvals.hardwareKeysOnly": False,
+        ".approvals.useWithin": "1h",
+    }
+    found = {
+        path: level["default"]
+        for spec in specs
+        for path, level in levels(spec)
+        if "default" in level
+    }
+    assert found == {
+        ".mode": "Enforce",
+        ".namespaces": {},
+        ".namespaces.selector": {},
+        ".approvals": {},
+        **rules,
+    }
 
 
 def test_a_change_request_is_pending_from_its_first_moment():
@@ -98,10 +130,17 @@ def test_a_change_request_is_pending_from_its_first_moment():
 
 def test_the_spec_of_a_change_request_is_in_the_statements_order():
     spec = schema("ChangeRequest")["properties"]["spec"]
-    leaves = [path.lstrip(".") for path, level in levels(spec) if level["type"] != "object" and not path.endswith("[]")]
+    leaves = [
+        path.lstrip(".")
+        for path, level in levels(spec)
+        if level["type"] != "object" and not path.endswith("[]")
+    ]
     # So that each field has one line.
     empty = change_request(change=Change(), requester=Requester("u", "k"), environments=())
-    assert leaves == [*(line.partition(":")[0] for line in render(empty).splitlines()[1:]), "statement"]
+    assert leaves == [
+        *(line.partition(":")[0] for line in render(empty).splitlines()[1:]),
+        "statement",
+    ]
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
@@ -112,4 +151,6 @@ def test_every_column_shows_a_field_that_exists(kind):
         path = re.sub(r"\[[^]]*\]", "[]", column["jsonPath"])
         assert path in paths, column
         assert column["description"]
-    assert sum(1 for column in columns if not column.get("priority")) <= 11, "a line should fit a screen"
+    assert sum(1 for column in columns if not column.get("priority")) <= 11, (
+        "a line should fit a screen"
+    )

@@ -26,7 +26,10 @@ ENFORCE, AUDIT = Mode.ENFORCE, Mode.AUDIT
 )
 def test_who_is_held_back_in_a_namespace(environments, people, machines):
     """By exactly one entry: one that fails closed, or one that passes without an answer."""
-    covering = [environment(f"e{index}", level, mode=mode) for index, (level, mode) in enumerate(environments)]
+    covering = [
+        environment(f"e{index}", level, mode=mode)
+        for index, (level, mode) in enumerate(environments)
+    ]
     value = levels.level_of(namespace("shop"), covering)
     for held_by, expected in (((PEOPLE, EVERYONE), people), ((EVERYONE,), machines)):
         assert (value in levels.enforced(held_by)) is (expected is ENFORCE)
@@ -34,4 +37,6 @@ def test_who_is_held_back_in_a_namespace(environments, people, machines):
 
 
 def test_an_environment_that_covers_others_says_nothing_of_this_one():
-    assert levels.level_of(namespace("shop"), [environment("e", EVERYONE, exclude=("shop",))]) is None
+    assert (
+        levels.level_of(namespace("shop"), [environment("e", EVERYONE, exclude=("shop",))]) is None
+    )

@@ -53,12 +53,16 @@ def whole(kind, spec):
     return as_received({"kind": kind, "metadata": {"name": "it"}, "spec": spec})
 
 
-@pytest.mark.parametrize("case", [case for case in CASES if not case.field or case.only_api], ids=str)
+@pytest.mark.parametrize(
+    "case", [case for case in CASES if not case.field or case.only_api], ids=str
+)
 def test_accepts(case):
     assert PARSERS[case.kind](as_received(case.object)).meta.name == "case"
 
 
-@pytest.mark.parametrize("case", [case for case in CASES if case.field and not case.only_api], ids=str)
+@pytest.mark.parametrize(
+    "case", [case for case in CASES if case.field and not case.only_api], ids=str
+)
 def test_refuses_and_names_the_field_and_the_way_out(case):
     with pytest.raises(WireError) as caught:
         PARSERS[case.kind](as_received(case.object))
@@ -77,32 +81,51 @@ def test_an_agent_identity_in_full():
         Subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),
         Subject(SubjectKind.SERVICE_ACCOUNT, "*", "ai-sandbox"),
         Subject(SubjectKind.GROUP, "ai-agents"),
-        Subject(SubjectKind.USER, "arn:aws:sts::1:assumed-role/kiro/*", groups=("g",), extra={"example.com/session": ("a*",)}),
+        Subject(
+            SubjectKind.USER,
+            "arn:aws:sts::1:assumed-role/kiro/*",
+            groups=("g",),
+            extra={"example.com/session": ("a*",)},
+        ),
     )
 
 
 def test_a_sponsor_taken_from_the_username():
-    assert parse_agent_identity(whole("AgentIdentity", MINIMAL["AgentIdentity"])).sponsor_from_username
+    assert parse_agent_identity(
+        whole("AgentIdentity", MINIMAL["AgentIdentity"])
+    ).sponsor_from_username
 
 
 def test_a_reviewer_in_full():
     reviewer = parse_reviewer(whole("Reviewer", SPECS["Reviewer"]))
     assert reviewer.usernames == ("bob@example.com", "oidc:bob")
     assert reviewer.teams == ("payments-sre",)
-    assert reviewer.keys == (ReviewerKey("yubikey", "sk-ssh-ed25519@openssh.com AAAA bob", datetime(2027, 11, 1, tzinfo=UTC)),)
+    assert reviewer.keys == (
+        ReviewerKey(
+            "yubikey", "sk-ssh-ed25519@openssh.com AAAA bob", datetime(2027, 11, 1, tzinfo=UTC)
+        ),
+    )
 
 
 def test_an_environment_in_full():
     environment = parse_environment(whole("ProtectedEnvironment", SPECS["ProtectedEnvironment"]))
     assert environment.protect_from is ProtectFrom.AGENTS
     assert environment.selector == Selector(
-        {"team": "payments"}, (Requirement("example.com/tier", "In", ("prod", "")), Requirement("x", "Exists"))
+        {"team": "payments"},
+        (Requirement("example.com/tier", "In", ("prod", "")), Requirement("x", "Exists")),
     )
     assert environment.exclude == ("payments-scratch",)
-    assert environment.exceptions == (Subject(SubjectKind.SERVICE_ACCOUNT, "kustomize-controller", "flux-system"),)
+    assert environment.exceptions == (
+        Subject(SubjectKind.SERVICE_ACCOUNT, "kustomize-controller", "flux-system"),
+    )
     assert environment.own_work == timedelta(hours=24)
-    assert environment.approvals == ApprovalRules(2, ("payments-sre",), hardware_keys_only=True, use_within=timedelta(hours=1))
-    assert environment.resources == (GroupResource("", "configmaps"), GroupResource("argoproj.io", "applications"))
+    assert environment.approvals == ApprovalRules(
+        2, ("payments-sre",), hardware_keys_only=True, use_within=timedelta(hours=1)
+    )
+    assert environment.resources == (
+        GroupResource("", "configmaps"),
+        GroupResource("argoproj.io", "applications"),
+    )
 
 
 def test_what_an_environment_leaves_out_is_strict():
@@ -134,7 +157,19 @@ def test_an_object_that_was_never_stored_has_its_name_only():
     assert parse_meta({"metadata": {"name": "bob", "creationTimestamp": None}}) == Meta("bob")
 
 
-@pytest.mark.parametrize("metadata", [None, {}, {"name": ""}, {"name": None}, {"name": 7}, {"name": "x", "generation": "3"}, [], "x"])
+@pytest.mark.parametrize(
+    "metadata",
+    [
+        None,
+        {},
+        {"name": ""},
+        {"name": None},
+        {"name": 7},
+        {"name": "x", "generation": "3"},
+        [],
+        "x",
+    ],
+)
 def test_metadata_without_an_identity_is_refused(metadata):
     with pytest.raises(WireError, match="metadata"):
         parse_meta({"metadata": metadata})
@@ -159,7 +194,9 @@ def test_no_spec_is_refused(kind, spec):
 @pytest.mark.parametrize("kind", PARSERS)
 def test_nothing_is_read_from_the_status(kind):
     obj = whole(kind, SPECS[kind])
-    assert PARSERS[kind]({**obj, "status": {"outcome": "Approved", "conditions": 7}}) == PARSERS[kind](obj)
+    assert PARSERS[kind]({**obj, "status": {"outcome": "Approved", "conditions": 7}}) == PARSERS[
+        kind
+    ](obj)
 
 
 @pytest.mark.parametrize("kind", PARSERS)
@@ -170,11 +207,21 @@ def test_what_was_parsed_cannot_be_changed(kind):
 
 def test_a_namespace_says_what_its_deletion_binds():
     document = {
-        "metadata": {"name": "payments", "uid": "u", "labels": {"a": "b"}, "annotations": {"c": "d"}, "finalizers": ["x"]},
+        "metadata": {
+            "name": "payments",
+            "uid": "u",
+            "labels": {"a": "b"},
+            "annotations": {"c": "d"},
+            "finalizers": ["x"],
+        },
         "spec": {"finalizers": ["kubernetes"]},
     }
     namespace = parse_namespace(document)
-    assert (namespace.meta.uid, namespace.labels, namespace.annotations) == ("u", {"a": "b"}, {"c": "d"})
+    assert (namespace.meta.uid, namespace.labels, namespace.annotations) == (
+        "u",
+        {"a": "b"},
+        {"c": "d"},
+    )
     assert namespace.digest == digest_deleted(document)
 
 

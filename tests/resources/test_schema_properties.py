@@ -9,8 +9,21 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from countersign.kube.document import parse
-from countersign.resources.schema import WireError, parse_change_request, parse_namespace, render_change_request
-from countersign.resources.types import Change, ChangeRequest, Cluster, Losses, Meta, Requester, Target
+from countersign.resources.schema import (
+    WireError,
+    parse_change_request,
+    parse_namespace,
+    render_change_request,
+)
+from countersign.resources.types import (
+    Change,
+    ChangeRequest,
+    Cluster,
+    Losses,
+    Meta,
+    Requester,
+    Target,
+)
 from tests.resources.test_schema import PARSERS
 from tests.support.resource_cases import SPECS
 
@@ -36,7 +49,11 @@ change_requests = st.builds(
     change=st.builds(Change, old=digests, new=digests, lines=st.lists(text, max_size=5).map(tuple)),
     losses=st.builds(Losses, volumes=counts, load_balancers=counts),
     requester=st.builds(
-        Requester, username=some, key=some, agents=st.lists(some, max_size=3).map(tuple), sponsors=st.lists(some, max_size=3).map(tuple)
+        Requester,
+        username=some,
+        key=some,
+        agents=st.lists(some, max_size=3).map(tuple),
+        sponsors=st.lists(some, max_size=3).map(tuple),
     ),
     environments=st.lists(some, max_size=3).map(tuple),
     required=st.integers(1, 21),
@@ -50,7 +67,11 @@ change_requests = st.builds(
 )
 
 json_values = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | text,
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.floats(allow_nan=False, allow_infinity=False)
+    | text,
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(text, inner, max_size=4),
     max_leaves=8,
 )
@@ -82,7 +103,10 @@ def test_a_namespace_of_any_shape(obj):
     except WireError:
         return
     assert namespace.meta.name
-    assert all(isinstance(value, str) for value in [*namespace.labels.values(), *namespace.annotations.values()])
+    assert all(
+        isinstance(value, str)
+        for value in [*namespace.labels.values(), *namespace.annotations.values()]
+    )
 
 
 def _places(tree):

@@ -23,38 +23,68 @@ from tests.support.door import guards
 from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, Story, request_in
 
-STEPS = {"aws_instance.web": "create delete", "aws_db_instance.orders": "delete", "aws_eip.new": "create"}
+STEPS = {
+    "aws_instance.web": "create delete",
+    "aws_db_instance.orders": "delete",
+    "aws_eip.new": "create",
+}
 
 
 def asked(resource, new, operation="CREATE", name="app", **more):
-    new = new | {"metadata": {"name": name, "labels": {LABEL_AGENT: "kiro"}, **new.get("metadata", {})}}
+    new = new | {
+        "metadata": {"name": name, "labels": {LABEL_AGENT: "kiro"}, **new.get("metadata", {})}
+    }
     return Ask(KIRO, operation, resource, new, namespace="payments", name=name, **more)
 
 
 def token(account="deployer", steps=STEPS, said=None, **spec):
-    notes = {ANNOTATION_INTENT: Intent(plan_of(saved_plan(steps))).annotation if said is None else said}
-    body = {"metadata": {"annotations": notes}, "spec": {"audiences": [AUDIENCE], "expirationSeconds": 600, **spec}}
+    notes = {
+        ANNOTATION_INTENT: Intent(plan_of(saved_plan(steps))).annotation if said is None else said
+    }
+    body = {
+        "metadata": {"annotations": notes},
+        "spec": {"audiences": [AUDIENCE], "expirationSeconds": 600, **spec},
+    }
     return asked("serviceaccounts/token", body, name=account)
 
 
 def pod(account="deployer", **container):
-    return asked("pods", {"spec": {"serviceAccountName": account, "containers": [MAIN | container], "volumes": PROJECTED}})
+    return asked(
+        "pods",
+        {
+            "spec": {
+                "serviceAccountName": account,
+                "containers": [MAIN | container],
+                "volumes": PROJECTED,
+            }
+        },
+    )
 
 
 def new_image(account="deployer"):
-    old, new = ({"metadata": {"name": "app"}, "spec": {"template": pod(account, image=image).object}} for image in "ab")
+    old, new = (
+        {"metadata": {"name": "app"}, "spec": {"template": pod(account, image=image).object}}
+        for image in "ab"
+    )
     return asked("deployments", new, "UPDATE", old=old, group="apps")
 
 
 def inject(account="deployer", note="sidecar.istio.io/proxyImage"):
     one = new_image(account)
-    one.object["spec"]["template"] = one.old["spec"]["template"] | {"metadata": {"annotations": {note: "mine"}}}
+    one.object["spec"]["template"] = one.old["spec"]["template"] | {
+        "metadata": {"annotations": {note: "mine"}}
+    }
     return one
 
 
 def debug(account="deployer"):
     old = pod(account).object
-    return asked("pods/ephemeralcontainers", {"spec": old["spec"] | {"ephemeralContainers": [MAIN]}}, "UPDATE", old=old)
+    return asked(
+        "pods/ephemeralcontainers",
+        {"spec": old["spec"] | {"ephemeralContainers": [MAIN]}},
+        "UPDATE",
+        old=old,
+    )
 
 
 def workflow(account="deployer"):
@@ -66,7 +96,11 @@ def shell(account="deployer"):
 
 
 def recreate(account="deployer"):
-    return asked("serviceaccounts", {"metadata": {"annotations": {"eks.amazonaws.com/role-arn": "admin"}}}, name=account)
+    return asked(
+        "serviceaccounts",
+        {"metadata": {"annotations": {"eks.amazonaws.com/role-arn": "admin"}}},
+        name=account,
+    )
 
 
 def annotate(account="deployer"):
@@ -75,7 +109,10 @@ def annotate(account="deployer"):
 
 def secret(account="deployer"):
     notes = {"kubernetes.io/service-account.name": account}
-    return asked("secrets", {"metadata": {"annotations": notes}, "type": "kubernetes.io/service-account-token"})
+    return asked(
+        "secrets",
+        {"metadata": {"annotations": notes}, "type": "kubernetes.io/service-account-token"},
+    )
 
 
 DEEDS = [token, pod, new_image, inject, debug, workflow, shell, recreate, annotate]
@@ -87,15 +124,22 @@ def story():
     made = Story()
     made.environment("cloud", cloudAccounts=[ENTRY, ENTRY | {"name": "planner", "unsigned": True}])
     for name in ("deployer", "planner"):
-        made.world.put(f"/api/v1/namespaces/payments/pods/{name}", {"metadata": {"uid": "pod-1"}, "spec": {"serviceAccountName": name}})
+        made.world.put(
+            f"/api/v1/namespaces/payments/pods/{name}",
+            {"metadata": {"uid": "pod-1"}, "spec": {"serviceAccountName": name}},
+        )
     return made
 
 
 def send(story, one, by=KIRO_USER):
     resource, _, part = one.resource.partition("/")
-    request = story.world.review(by, Operation(one.operation), "pods", one.name, namespace=one.namespace)
+    request = story.world.review(
+        by, Operation(one.operation), "pods", one.name, namespace=one.namespace
+    )
     about = {"group": one.group, "resource": resource, "subresource": part, "dry_run": one.dry_run}
-    return story.main.ask(replace(request, object=one.object, old_object=one.old, **about), rules=True)
+    return story.main.ask(
+        replace(request, object=one.object, old_object=one.old, **about), rules=True
+    )
 
 
 def compiled(site=SITE, identities=IDENTITIES, **more):
@@ -106,9 +150,19 @@ def compiled(site=SITE, identities=IDENTITIES, **more):
 def test_the_api_server_asks_once_and_only_about_those_who_are_held(deed):
     built, person = compiled(protect_from=ProtectFrom.EVERYONE), replace(deed(), user=ALICE)
     assert [name[:7] for name in at_the_door(built, deed())] == ["agents-"]
-    assert at_the_door(built, person) == at_the_door(compiled(identities=(), protect_from=ProtectFrom.PEOPLE), person) == ["people-cloud"]
-    assert at_the_door(compiled(protect_from=ProtectFrom.PEOPLE, mode=Mode.AUDIT), person) == ["people-cloud-trial"]
-    assert at_the_door(compiled(), person) == at_the_door(built, replace(person, namespace="shop")) == []
+    assert (
+        at_the_door(built, person)
+        == at_the_door(compiled(identities=(), protect_from=ProtectFrom.PEOPLE), person)
+        == ["people-cloud"]
+    )
+    assert at_the_door(compiled(protect_from=ProtectFrom.PEOPLE, mode=Mode.AUDIT), person) == [
+        "people-cloud-trial"
+    ]
+    assert (
+        at_the_door(compiled(), person)
+        == at_the_door(built, replace(person, namespace="shop"))
+        == []
+    )
     for machine in (GARDENER, "system:node:one", "system:serviceaccount:argo:controller"):
         assert at_the_door(built, replace(deed(), user=machine)) == []
     for who in (KIRO, ALICE):
@@ -119,7 +173,11 @@ def test_the_api_server_asks_once_and_only_about_those_who_are_held(deed):
 
 
 def test_without_a_signed_account_the_guards_are_the_same():
-    assert compiled(cloud_accounts=(replace(DEPLOYER, unsigned=True),)) == compiled(cloud_accounts=()) != compiled()
+    assert (
+        compiled(cloud_accounts=(replace(DEPLOYER, unsigned=True),))
+        == compiled(cloud_accounts=())
+        != compiled()
+    )
 
 
 @each_deed
@@ -164,8 +222,12 @@ def test_what_the_reviewer_reads(story):
     ]
     assert SECRET not in str(token())
     now = datetime(2026, 3, 1, 23, 0, 1, tzinfo=UTC)
-    assert "2 March, 01:16 UTC at the latest, if it is approved now" in str(list(deciding(request, now)))
-    assert set(request["spec"]["change"]["lines"]) <= {line for fact in deciding(request, now) if not fact.folds for line in fact.lines}
+    assert "2 March, 01:16 UTC at the latest, if it is approved now" in str(
+        list(deciding(request, now))
+    )
+    assert set(request["spec"]["change"]["lines"]) <= {
+        line for fact in deciding(request, now) if not fact.folds for line in fact.lines
+    }
     request["status"] = {"outcome": "Expired", "approvals": [{"at": "2026-03-01T21:00:00Z"}]}
     assert "1 March, 23:15 UTC at the latest'" in str(list(deciding(request, now)))
 
@@ -181,7 +243,13 @@ def test_of_thousands_a_hundred_are_listed_and_all_are_signed(story):
 
 
 @pytest.mark.parametrize(
-    "other", [token(steps={}), token(said=""), token(steps=STEPS | {"a.b": "forget"}), pod(env=[{"name": "A", "value": "2"}])]
+    "other",
+    [
+        token(steps={}),
+        token(said=""),
+        token(steps=STEPS | {"a.b": "forget"}),
+        pod(env=[{"name": "A", "value": "2"}]),
+    ],
 )
 def test_anything_else_needs_its_own_signature(story, other):
     for signed in (token(), pod(env=[{"name": "A", "value": "1"}])):
@@ -232,7 +300,10 @@ def test_people_keep_their_usual_ways_through(story, deed, reason):
     name, spec = {
         Reason.AUDIT: ("cloud", {"mode": "Audit"}),
         Reason.EXCEPTED: ("cloud", {"except": [{"kind": "User", "name": ALICE}]}),
-        Reason.GLASS_BROKEN: ("default", {"glass": {"from": f"{story.world.now:%FT%TZ}", "by": ALICE, "why": "nobody can sign"}}),
+        Reason.GLASS_BROKEN: (
+            "default",
+            {"glass": {"from": f"{story.world.now:%FT%TZ}", "by": ALICE, "why": "nobody can sign"}},
+        ),
     }[reason]
     story.change("protectedenvironments", name, **spec)
     assert send(story, deed(), user(ALICE)).reason is reason
@@ -250,11 +321,24 @@ def test_the_team_sets_the_length_and_a_longer_one_is_signed_anew(story):
 
 
 @pytest.mark.parametrize(
-    "terms", [{"unsigned": True}, {"session": "1m"}, {"useWithin": "9h"}, {"name": "x"}, {"role": f"{ROLE}2"}, {"audience": "x"}]
+    "terms",
+    [
+        {"unsigned": True},
+        {"session": "1m"},
+        {"useWithin": "9h"},
+        {"name": "x"},
+        {"role": f"{ROLE}2"},
+        {"audience": "x"},
+    ],
 )
 def test_weaker_terms_need_signatures_and_a_second_entry_does_not_bring_them(story, terms):
     story.change("protectedenvironments", "cloud", protectFrom="People")
-    answer = story.write("protectedenvironments", "cloud", lambda it: it["spec"]["cloudAccounts"][0].update(terms), by=user(ALICE))
+    answer = story.write(
+        "protectedenvironments",
+        "cloud",
+        lambda it: it["spec"]["cloudAccounts"][0].update(terms),
+        by=user(ALICE),
+    )
     assert answer.reason is Reason.PENDING
     story.environment("mine", cloudAccounts=[ENTRY | terms])
     request = story.world.get("changerequests", request_in(send(story, token(), user(ALICE))))
@@ -262,7 +346,12 @@ def test_weaker_terms_need_signatures_and_a_second_entry_does_not_bring_them(sto
 
 
 def test_the_listing_environment_counts_wherever_the_account_is(story):
-    story.change("protectedenvironments", "cloud", namespaces={"exclude": ["payments"]}, approvals={"required": 2})
+    story.change(
+        "protectedenvironments",
+        "cloud",
+        namespaces={"exclude": ["payments"]},
+        approvals={"required": 2},
+    )
     story.sign(request_in(send(story, token())))
     assert not send(story, token()).allowed
 
@@ -271,8 +360,14 @@ def test_the_listing_environment_counts_wherever_the_account_is(story):
 def test_no_other_account_fetches_the_token_for_an_agent(story, resource):
     grant(story, resource, "create", account="helper")
     assert send(story, pod("helper")).reason is Reason.FORBIDDEN
-    role = {"metadata": {"name": "x"}, "rules": [{"apiGroups": [""], "resources": [resource], "verbs": ["create"]}]}
-    assert send(story, asked("roles", role, group="rbac.authorization.k8s.io")).reason is Reason.FORBIDDEN
+    role = {
+        "metadata": {"name": "x"},
+        "rules": [{"apiGroups": [""], "resources": [resource], "verbs": ["create"]}],
+    }
+    assert (
+        send(story, asked("roles", role, group="rbac.authorization.k8s.io")).reason
+        is Reason.FORBIDDEN
+    )
 
 
 def test_a_restart_is_free_and_other_annotations_are_signed(story):

@@ -46,8 +46,13 @@ class Cluster:
         # The label that our mutating policy puts on what agents write.
         if new and "/" not in step.resource:
             new = {**new, "metadata": {**new["metadata"], "labels": {LABEL_AGENT: "kiro"}}}
-        read = self.written.get(parse_binding(new).role) if step.resource.endswith("bindings") else {}
-        said = refusals(self.guards, replace(step, read=read, user=user, object=new, rbac=Rbac(self.roles, self.bindings)))
+        read = (
+            self.written.get(parse_binding(new).role) if step.resource.endswith("bindings") else {}
+        )
+        said = refusals(
+            self.guards,
+            replace(step, read=read, user=user, object=new, rbac=Rbac(self.roles, self.bindings)),
+        )
         if step.group == RBAC:
             self.take(step)
             self.guards = self.compiled()
@@ -59,8 +64,12 @@ def test_it_passes_or_ends_with_a_person(job):
     cluster = Cluster()
     for step in job.steps:
         said = cluster.says(KIRO, step)
-        assert bool(said) is step.refused, f"{step.resource} {step.name}: {said or 'it was to be refused'}"
-        assert not [each for each in said if "ERROR" in each or "the person you work for" not in each], "a refusal names the way out"
+        assert bool(said) is step.refused, (
+            f"{step.resource} {step.name}: {said or 'it was to be refused'}"
+        )
+        assert not [
+            each for each in said if "ERROR" in each or "the person you work for" not in each
+        ], "a refusal names the way out"
     assert bool(job.person) is any(step.refused for step in job.steps)
 
 

@@ -17,11 +17,21 @@ def thing(name="x", spec=None, **metadata):
 
 def _volume(user, old, new):
     before, after = ({"claimRef": each} if each else {} for each in (old, new))
-    return refusals(ALL, Ask(user, "UPDATE", "persistentvolumes", object=thing(spec=after), old=thing(spec=before)))
+    return refusals(
+        ALL,
+        Ask(user, "UPDATE", "persistentvolumes", object=thing(spec=after), old=thing(spec=before)),
+    )
 
 
 @pytest.mark.parametrize(
-    "new", [None, CLAIM | {"uid": "u2"}, CLAIM | {"name": "ghost"}, CLAIM | {"namespace": "kube-system"}, {"name": "ledger"}]
+    "new",
+    [
+        None,
+        CLAIM | {"uid": "u2"},
+        CLAIM | {"name": "ghost"},
+        CLAIM | {"namespace": "kube-system"},
+        {"name": "ledger"},
+    ],
 )
 def test_agents_set_no_volume_free(new):
     [said] = _volume(KIRO, CLAIM, new)
@@ -39,7 +49,15 @@ def _written(resource, policy, new, old=None, *, user=KIRO, group="", **spec):
     """What is said to a new object, or to one that had the policy `old`."""
     before = thing(spec={policy: old}) if old else None
     return refusals(
-        ALL, Ask(user, "UPDATE" if old else "CREATE", resource, object=thing(spec={policy: new} | spec), old=before, group=group)
+        ALL,
+        Ask(
+            user,
+            "UPDATE" if old else "CREATE",
+            resource,
+            object=thing(spec={policy: new} | spec),
+            old=before,
+            group=group,
+        ),
     )
 
 
@@ -69,15 +87,27 @@ def test_a_scrubbed_disk_is_a_lost_one():
 
 
 def test_agents_give_no_claim_to_a_volume_that_would_be_reclaimed():
-    [said] = _written("persistentvolumes", "persistentVolumeReclaimPolicy", "Delete", "Delete", claimRef=CLAIM)
+    [said] = _written(
+        "persistentvolumes", "persistentVolumeReclaimPolicy", "Delete", "Delete", claimRef=CLAIM
+    )
     assert "claimRef" in said
     for old in (None, "Retain", "Delete"):
-        assert _written("persistentvolumes", "persistentVolumeReclaimPolicy", "Retain", old, claimRef=CLAIM) == []
+        assert (
+            _written(
+                "persistentvolumes", "persistentVolumeReclaimPolicy", "Retain", old, claimRef=CLAIM
+            )
+            == []
+        )
 
 
 def _set(user, old, new):
-    before, after = (thing(spec={"persistentVolumeClaimRetentionPolicy": each} if each else {}) for each in (old, new))
-    return refusals(ALL, Ask(user, "UPDATE", "statefulsets", object=after, old=before, group="apps"))
+    before, after = (
+        thing(spec={"persistentVolumeClaimRetentionPolicy": each} if each else {})
+        for each in (old, new)
+    )
+    return refusals(
+        ALL, Ask(user, "UPDATE", "statefulsets", object=after, old=before, group="apps")
+    )
 
 
 @pytest.mark.parametrize("when", ["whenDeleted", "whenScaled"])
@@ -92,21 +122,49 @@ def test_agents_turn_no_stateful_set_to_delete(when):
 
 def _set_of(replicas, when_scaled="Delete", start=0):
     policy = {"whenScaled": when_scaled}
-    return thing("ledger", {"replicas": replicas, "persistentVolumeClaimRetentionPolicy": policy, "ordinals": {"start": start}})
+    return thing(
+        "ledger",
+        {
+            "replicas": replicas,
+            "persistentVolumeClaimRetentionPolicy": policy,
+            "ordinals": {"start": start},
+        },
+    )
 
 
 @pytest.mark.parametrize(("replicas", "start"), [(2, 0), (0, 0), (3, 1), (3, 9), (9, 1)])
 def test_agents_take_no_ordinal_from_one_that_drops_their_claims(replicas, start):
-    asked = Ask(KIRO, "UPDATE", "statefulsets", old=_set_of(3), object=_set_of(replicas, start=start), group="apps")
+    asked = Ask(
+        KIRO,
+        "UPDATE",
+        "statefulsets",
+        old=_set_of(3),
+        object=_set_of(replicas, start=start),
+        group="apps",
+    )
     [said] = refusals(ALL, asked)
     assert "whenScaled to Retain first" in said
-    assert refusals(ALL, replace(asked, old=_set_of(3, "Retain"), object=_set_of(replicas, "Retain", start))) == []
-    assert refusals(ALL, replace(asked, object=_set_of(replicas, "Retain", start))) == [], "told to retain in the same breath"
+    assert (
+        refusals(
+            ALL, replace(asked, old=_set_of(3, "Retain"), object=_set_of(replicas, "Retain", start))
+        )
+        == []
+    )
+    assert refusals(ALL, replace(asked, object=_set_of(replicas, "Retain", start))) == [], (
+        "told to retain in the same breath"
+    )
     for user in (ALICE, DEPLOYER, COLLECTOR):
         assert refusals(ALL, replace(asked, user=user)) == []
 
 
 @pytest.mark.parametrize(("replicas", "start"), [(3, 2), (4, 2), (5, 0), (5, 1)])
 def test_they_may_add_some(replicas, start):
-    asked = Ask(KIRO, "UPDATE", "statefulsets", old=_set_of(3, start=2), object=_set_of(replicas, start=start), group="apps")
+    asked = Ask(
+        KIRO,
+        "UPDATE",
+        "statefulsets",
+        old=_set_of(3, start=2),
+        object=_set_of(replicas, start=start),
+        group="apps",
+    )
     assert refusals(ALL, asked) == []

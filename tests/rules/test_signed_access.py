@@ -18,17 +18,32 @@ MAIN = {"name": "main", "image": "tools:1", "command": ["clean"]}
 
 def grant(story, resource, verb, *, within="payments", account="cleaner"):
     name = f"{account}-{verb}-{resource}-{within}".replace("/", "-")
-    story.world.put(f"{RBAC}/clusterroles/{name}", {"rules": [{"apiGroups": [""], "resources": [resource], "verbs": [verb]}]})
+    story.world.put(
+        f"{RBAC}/clusterroles/{name}",
+        {"rules": [{"apiGroups": [""], "resources": [resource], "verbs": [verb]}]},
+    )
     subjects = [{"kind": "ServiceAccount", "namespace": "payments", "name": account}]
-    binding = {"metadata": {"namespace": within}, "roleRef": {"kind": "ClusterRole", "name": name}, "subjects": subjects}
-    story.world.put(f"{RBAC}/namespaces/{within}/rolebindings/{name}" if within else f"{RBAC}/clusterrolebindings/{name}", binding)
+    binding = {
+        "metadata": {"namespace": within},
+        "roleRef": {"kind": "ClusterRole", "name": name},
+        "subjects": subjects,
+    }
+    story.world.put(
+        f"{RBAC}/namespaces/{within}/rolebindings/{name}"
+        if within
+        else f"{RBAC}/clusterrolebindings/{name}",
+        binding,
+    )
 
 
 @pytest.fixture
 def story():
     made = Story()
     grant(made, "persistentvolumeclaims", "delete")
-    made.world.put("/api/v1/namespaces/payments/pods/app", {"metadata": {"uid": "pod-1"}, "spec": {"serviceAccountName": "cleaner"}})
+    made.world.put(
+        "/api/v1/namespaces/payments/pods/app",
+        {"metadata": {"uid": "pod-1"}, "spec": {"serviceAccountName": "cleaner"}},
+    )
     return made
 
 
@@ -44,13 +59,30 @@ def enter(story, by=KIRO_USER, way="exec", **more):
 
 def token(story, by=KIRO_USER, **spec):
     return ask(
-        story, "CREATE", "serviceaccounts/token", "cleaner", {"spec": {"audiences": ["api"], "expirationSeconds": 3600, **spec}}, by=by
+        story,
+        "CREATE",
+        "serviceaccounts/token",
+        "cleaner",
+        {"spec": {"audiences": ["api"], "expirationSeconds": 3600, **spec}},
+        by=by,
     )
 
 
 def run(story, by=KIRO_USER, name="job", **spec):
-    pod = {"serviceAccountName": "cleaner", "containers": [MAIN], "volumes": [{"name": "a", "emptyDir": {}}], **spec}
-    return ask(story, "CREATE", "pods", name, {"metadata": {"name": name or "job-x", "generateName": "job-"}, "spec": pod}, by=by)
+    pod = {
+        "serviceAccountName": "cleaner",
+        "containers": [MAIN],
+        "volumes": [{"name": "a", "emptyDir": {}}],
+        **spec,
+    }
+    return ask(
+        story,
+        "CREATE",
+        "pods",
+        name,
+        {"metadata": {"name": name or "job-x", "generateName": "job-"}, "spec": pod},
+        by=by,
+    )
 
 
 each_deed = pytest.mark.parametrize("deed", [enter, token, run])
@@ -61,7 +93,10 @@ def test_it_waits_for_a_second_human_and_then_passes_for_this_agent_for_an_hour(
     story.change("protectedenvironments", "default", approvals={"useWithin": "8h"})
     name = request_in(deed(story))
     [request] = story.world.requests()
-    assert "the ServiceAccount cleaner, which may delete persistentvolumeclaims in payments" in request.change.lines[0]
+    assert (
+        "the ServiceAccount cleaner, which may delete persistentvolumeclaims in payments"
+        in request.change.lines[0]
+    )
     assert not story.sign(name, "alice").allowed
     assert story.sign(name).allowed
     story.wait(HOUR - MINUTE)
@@ -75,7 +110,11 @@ def test_it_waits_for_a_second_human_and_then_passes_for_this_agent_for_an_hour(
     ("deed", "resource", "digest"),
     [
         (enter, "pods/exec", "18b1438f19a10f8e2aa89bccd1ab23b7abc40df0c3993f35ba87beda7d2ae06c"),
-        (token, "serviceaccounts/token", "b6bcab58babf21b9de1c1eb80c39b7ff1486777306024ecb5d6b33aecbc1162a"),
+        (
+            token,
+            "serviceaccounts/token",
+            "b6bcab58babf21b9de1c1eb80c39b7ff1486777306024ecb5d6b33aecbc1162a",
+        ),
         (run, "pods/run", "82c70198faeb4d1073652e47b48b7b1c0ebc321eb53d643d3341d7e18c7606e1"),
     ],
 )
@@ -83,7 +122,11 @@ def test_golden_vectors(story, deed, resource, digest):
     """Signatures cannot be migrated: never change these."""
     deed(story)
     [request] = story.world.requests()
-    assert (request.operation, request.target.resource, request.change.new) == ("CREATE", resource, f"sha256:{digest}")
+    assert (request.operation, request.target.resource, request.change.new) == (
+        "CREATE",
+        resource,
+        f"sha256:{digest}",
+    )
 
 
 @pytest.mark.parametrize(
@@ -104,7 +147,9 @@ def test_golden_vectors(story, deed, resource, digest):
 )
 def test_a_signature_covers_one_workload_whatever_its_parts_are_called(story, other):
     story.sign(request_in(run(story)))
-    assert run(story, containers=[MAIN | {"name": "x"}], volumes=[{"name": "b", "emptyDir": {}}]).allowed
+    assert run(
+        story, containers=[MAIN | {"name": "x"}], volumes=[{"name": "b", "emptyDir": {}}]
+    ).allowed
     assert run(story, **other).reason is Reason.PENDING
     assert run(story, hostPID=True).reason is Reason.FORBIDDEN
     assert "Set metadata.name" in run(story, name="").message
@@ -118,14 +163,23 @@ def test_a_signature_covers_one_audience_and_an_hour(story):
     assert "--duration=1h" in token(story, expirationSeconds=3607).message
     metadata = {"annotations": {"kubernetes.io/service-account.name": "cleaner"}}
     assert (
-        "never ends" in ask(story, "CREATE", "secrets", "x", {"metadata": metadata, "type": "kubernetes.io/service-account-token"}).message
+        "never ends"
+        in ask(
+            story,
+            "CREATE",
+            "secrets",
+            "x",
+            {"metadata": metadata, "type": "kubernetes.io/service-account-token"},
+        ).message
     )
 
 
 def test_a_signature_covers_one_pod_and_not_its_successor(story):
     story.sign(request_in(enter(story)))
     assert enter(story, way="attach").allowed
-    story.world.update("pods", "app", lambda pod: pod["metadata"].update(uid="pod-2"), namespace="payments")
+    story.world.update(
+        "pods", "app", lambda pod: pod["metadata"].update(uid="pod-2"), namespace="payments"
+    )
     assert enter(story).reason is Reason.PENDING
 
 
@@ -140,7 +194,9 @@ FURTHER = {
 @each_deed
 @pytest.mark.parametrize("remembered", [True, False])
 @pytest.mark.parametrize(("resource", "verb", "within"), FURTHER.values(), ids=FURTHER)
-def test_what_leads_further_is_closed_also_after_a_signature(story, deed, remembered, resource, verb, within):
+def test_what_leads_further_is_closed_also_after_a_signature(
+    story, deed, remembered, resource, verb, within
+):
     story.sign(request_in(deed(story)))
     if not remembered:
         story.main.rights.world = World()
@@ -155,7 +211,9 @@ def test_what_leads_further_is_closed_also_after_a_signature(story, deed, rememb
 @pytest.mark.parametrize("neighbour", ["an operator", "an agent"])
 def test_a_neighbour_that_leads_further_closes_it_too(story, deed, neighbour):
     if neighbour == "an agent":
-        story.agent("other", subjects=[{"kind": "ServiceAccount", "namespace": "payments", "name": "other"}])
+        story.agent(
+            "other", subjects=[{"kind": "ServiceAccount", "namespace": "payments", "name": "other"}]
+        )
     else:
         grant(story, "namespaces", "delete", within="", account="operator")
     assert deed(story).reason is Reason.FORBIDDEN
@@ -163,7 +221,9 @@ def test_a_neighbour_that_leads_further_closes_it_too(story, deed, neighbour):
 
 
 def test_outside_of_all_environments_the_people_of_default_sign(story):
-    story.world.create("pods", "app", namespace="kube-system", spec={"serviceAccountName": "coredns"})
+    story.world.create(
+        "pods", "app", namespace="kube-system", spec={"serviceAccountName": "coredns"}
+    )
     name = request_in(enter(story, namespace="kube-system"))
     assert needless(story.world.requests()[0], story.world.snapshot()) == ""
     story.sign(name)
@@ -205,9 +265,17 @@ def test_audit_mode_only_records(story, deed):
 
 
 def test_a_request_without_a_rule_is_refused(story):
-    assert ask(story, "CREATE", "configmaps", "x", {"metadata": {"name": "x"}}).reason is Reason.UNKNOWN
+    assert (
+        ask(story, "CREATE", "configmaps", "x", {"metadata": {"name": "x"}}).reason
+        is Reason.UNKNOWN
+    )
 
 
 def test_refusals_are_counted_by_rule(story):
     assert run(story, hostPID=True).chain["rule"] == "NodeAccess"
-    assert story.main.metrics.registry.get_sample_value("countersign_rule_refusals_total", {"rule": "NodeAccess"}) == 1
+    assert (
+        story.main.metrics.registry.get_sample_value(
+            "countersign_rule_refusals_total", {"rule": "NodeAccess"}
+        )
+        == 1
+    )

@@ -19,9 +19,17 @@ TEXT = REQUEST.statement
 
 def refused(signed: bytes | str, *others: ChangeRequest) -> str:
     with pytest.raises(ApprovalRefused) as caught:
-        check(approval(REQUEST, text=signed), REQUEST, user("bob@example.com"), snapshot(REQUEST, *others), NOW + MINUTE)
+        check(
+            approval(REQUEST, text=signed),
+            REQUEST,
+            user("bob@example.com"),
+            snapshot(REQUEST, *others),
+            NOW + MINUTE,
+        )
     assert (caught.value.fault, caught.value.signature) == (Fault.SIGNATURE, "BadSignature")
-    assert str(caught.value).startswith(f"The signature does not match the text of {REQUEST.meta.name}")
+    assert str(caught.value).startswith(
+        f"The signature does not match the text of {REQUEST.meta.name}"
+    )
     return str(caught.value)
 
 
@@ -47,7 +55,9 @@ def test_how_the_statement_was_saved(signed: bytes | str, words: str, windows: b
 
 def test_the_signature_of_an_earlier_request() -> None:
     """ssh-keygen asks before it overwrites statement.txt.sig; whoever says no sends the old one."""
-    earlier = change_request(round=7, meta=Meta("delete-namespace-shop-1", created=NOW - timedelta(days=1)))
+    earlier = change_request(
+        round=7, meta=Meta("delete-namespace-shop-1", created=NOW - timedelta(days=1))
+    )
     sentence = refused(earlier.statement, earlier)
     assert "made for delete-namespace-shop-1" in sentence
     assert "Delete the .sig file" in sentence

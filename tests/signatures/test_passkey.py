@@ -29,15 +29,24 @@ def phone():
 
 
 @pytest.mark.parametrize(
-    "more", ["", ',"crossOrigin":false', ',"crossOrigin":false,"other_keys_can_be_added_here":"see the specification"']
+    "more",
+    [
+        "",
+        ',"crossOrigin":false',
+        ',"crossOrigin":false,"other_keys_can_be_added_here":"see the specification"',
+    ],
 )
-@pytest.mark.parametrize("flags", [USER_PRESENT | USER_VERIFIED, USER_PRESENT | USER_VERIFIED | SYNCED])
+@pytest.mark.parametrize(
+    "flags", [USER_PRESENT | USER_VERIFIED, USER_PRESENT | USER_VERIFIED | SYNCED]
+)
 def test_what_a_browser_signs_on_our_page(phone, flags, more):
     armored = phone.sign_in_browser(MESSAGE, APPROVE, flags=flags, more=more)
     signature = parse_signature(armored)
     verify(signature, MESSAGE, APPROVE)
     assert signature.key == parse_public_key(phone.public_key)
-    assert (signature.key.site, signature.key.hardware) == (HOST, False), "a passkey may be on several devices"
+    assert (signature.key.site, signature.key.hardware) == (HOST, False), (
+        "a passkey may be on several devices"
+    )
     assert sshkeygen.verifies(phone.public_key, MESSAGE, armored, APPROVE)
 
 
@@ -63,7 +72,8 @@ def test_what_ssh_keygen_would_accept_or_not_and_we_refuse(phone, asked, why):
 
 
 @pytest.mark.parametrize(
-    ("message", "namespace", "reason"), [(MESSAGE + b"x", APPROVE, "BadSignature"), (MESSAGE, REJECT, "WrongNamespace")]
+    ("message", "namespace", "reason"),
+    [(MESSAGE + b"x", APPROVE, "BadSignature"), (MESSAGE, REJECT, "WrongNamespace")],
 )
 def test_another_text_or_verdict(phone, message, namespace, reason):
     signature = parse_signature(phone.sign_in_browser(MESSAGE, APPROVE))

@@ -17,7 +17,13 @@ from hypothesis import strategies as st
 from countersign.signatures import ssh_key
 from countersign.signatures.ssh_key import KeyFault, KeyRefused, PublicKey, parse_public_key
 from tests.support import sshkeygen
-from tests.support.authenticator import SoftwareAuthenticator, blob_of, public_line, ssh_mpint, ssh_string
+from tests.support.authenticator import (
+    SoftwareAuthenticator,
+    blob_of,
+    public_line,
+    ssh_mpint,
+    ssh_string,
+)
 
 P = 2**255 - 19
 # The eight points of edwards25519 whose order divides 8. The last two are (0, 1) and (0, -1) again,
@@ -49,7 +55,9 @@ TYPES = {
 def accepted_lines() -> tuple[str, ...]:
     """One line of every kind that we accept."""
     hardware = (SoftwareAuthenticator("ed25519"), SoftwareAuthenticator("ecdsa", "ssh:prod"))
-    return tuple(sshkeygen.pair(name).public_key for name in sshkeygen.ACCEPTED) + tuple(key.public_key for key in hardware)
+    return tuple(sshkeygen.pair(name).public_key for name in sshkeygen.ACCEPTED) + tuple(
+        key.public_key for key in hardware
+    )
 
 
 def spelled(kind: str, blob: bytes | bytearray) -> str:
@@ -114,7 +122,11 @@ def ed25519(point: bytes, kind: str = "ssh-ed25519", tail: bytes = b"") -> str:
 
 
 def ecdsa(point: bytes, size: int = 256, curve: str | None = None) -> str:
-    return public_line(ssh_string(f"ecdsa-sha2-nistp{size}") + ssh_string(curve or f"nistp{size}") + ssh_string(point))
+    return public_line(
+        ssh_string(f"ecdsa-sha2-nistp{size}")
+        + ssh_string(curve or f"nistp{size}")
+        + ssh_string(point)
+    )
 
 
 def p256(form: PublicFormat = PublicFormat.UncompressedPoint) -> bytes:
@@ -123,7 +135,9 @@ def p256(form: PublicFormat = PublicFormat.UncompressedPoint) -> bytes:
 
 def line_with_loose_bits() -> str:
     """Base64 whose last character has unused bits set: the same bytes to a lenient decoder."""
-    kind, text = public_line(ssh_string("ssh-ed25519") + ssh_string(blob_of(sshkeygen.pair("ed25519").public_key)[-32:])).split()
+    kind, text = public_line(
+        ssh_string("ssh-ed25519") + ssh_string(blob_of(sshkeygen.pair("ed25519").public_key)[-32:])
+    ).split()
     extended = b64encode(blob_of(f"{kind} {text}") + b"x").decode()
     assert extended.endswith("=")
     return f"{kind} {extended.rstrip('=')[:-1]}{chr(ord(extended.rstrip('=')[-1]) + 1)}=="
@@ -141,84 +155,254 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
     yield "nothing", "", unreadable, "not one line"
     yield "white space", " \n\t", unreadable, "not one line"
     yield "two keys", good + sshkeygen.pair("ecdsa-256").public_key, unreadable, "not one line"
-    yield "a hidden second line", f"{kind} {text} bob\u2028{kind} {text}", unreadable, "not one line"
+    yield (
+        "a hidden second line",
+        f"{kind} {text} bob\u2028{kind} {text}",
+        unreadable,
+        "not one line",
+    )
     yield "only a type", kind, unreadable, "only its type"
     yield "too long", good.strip() + " " + "x" * 16384, unreadable, "longer than 16384"
     yield "a private key", sshkeygen.pair("ed25519").path.read_text(), unreadable, "count as leaked"
-    yield "an old private key", "-----BEGIN RSA PRIVATE KEY-----\nMIIE\n-----END RSA PRIVATE KEY-----\n", unreadable, "count as leaked"
-    yield "options before it", f'restrict,from="10.0.0.0/8 ,::1" {good}', unreadable, "::1\"' stands before it"
-    yield "a host before it", f"github.com {good}", unreadable, "'github.com' stands before it, and options, hosts or users mean nothing"
+    yield (
+        "an old private key",
+        "-----BEGIN RSA PRIVATE KEY-----\nMIIE\n-----END RSA PRIVATE KEY-----\n",
+        unreadable,
+        "count as leaked",
+    )
+    yield (
+        "options before it",
+        f'restrict,from="10.0.0.0/8 ,::1" {good}',
+        unreadable,
+        "::1\"' stands before it",
+    )
+    yield (
+        "a host before it",
+        f"github.com {good}",
+        unreadable,
+        "'github.com' stands before it, and options, hosts or users mean nothing",
+    )
     yield "a byte order mark before it", f"\ufeff{good}", unreadable, r"'\ufeff' stands before it"
     yield "no type", text, unreadable, "its type is missing"
     yield "a fingerprint", parse_public_key(good).fingerprint, unreadable, "a fingerprint"
     yield "the name of its file", "~/.ssh/id_ed25519.pub", unreadable, "the name of a file"
 
     yield "base64 cut short", f"{kind} {text[:-1]}", unreadable, "not base64"
-    yield "base64 without padding", public_line(ssh_string(kind) + ssh_string(point) + b"x").rstrip("="), unreadable, "not base64"
+    yield (
+        "base64 without padding",
+        public_line(ssh_string(kind) + ssh_string(point) + b"x").rstrip("="),
+        unreadable,
+        "not base64",
+    )
     yield "base64 with padding behind it", f"{kind} {text}====", unreadable, "base64"
     yield "base64 with loose bits", line_with_loose_bits(), unreadable, "more than one reading"
     yield "base64 of the web", f"{kind} {text[:-1]}_", unreadable, "not base64"
-    yield "base64 with a letter of another alphabet", f"{kind} \N{CYRILLIC CAPITAL LETTER A}{text[1:]}", unreadable, "not base64"
+    yield (
+        "base64 with a letter of another alphabet",
+        f"{kind} \N{CYRILLIC CAPITAL LETTER A}{text[1:]}",
+        unreadable,
+        "not base64",
+    )
     yield "a lone surrogate", f"{kind} \ud800{text[1:]}", unreadable, "not base64"
 
     yield "a blob that ends early", public_line(blob[:-1]), unreadable, "ends too early"
     yield "a blob that goes on", public_line(blob + b"\0"), unreadable, "follows its end"
     yield "a blob with a length of 4 GiB", spelled(kind, b"\xff" * 40), unreadable, "ends too early"
     yield "an empty blob", f"{kind} ====", unreadable, "base64"
-    yield "a type that is not text", spelled(kind, ssh_string(b"ssh-\xff")), unreadable, "not printable ASCII"
-    yield ("a type with a NUL", spelled(kind, ssh_string(kind + "\0") + ssh_string(point)), unreadable, "not printable ASCII")
-    yield "another type in front", f"ecdsa-sha2-nistp256 {text}", unreadable, "calls it ecdsa-sha2-nistp256, but inside it is ssh-ed25519"
-    yield "a hardware type in front", f"{hardware.type} {text}", unreadable, "but inside it is ssh-ed25519"
-    yield "another type inside", spelled(kind, hardware.blob), unreadable, f"but inside it is {hardware.type}"
+    yield (
+        "a type that is not text",
+        spelled(kind, ssh_string(b"ssh-\xff")),
+        unreadable,
+        "not printable ASCII",
+    )
+    yield (
+        "a type with a NUL",
+        spelled(kind, ssh_string(kind + "\0") + ssh_string(point)),
+        unreadable,
+        "not printable ASCII",
+    )
+    yield (
+        "another type in front",
+        f"ecdsa-sha2-nistp256 {text}",
+        unreadable,
+        "calls it ecdsa-sha2-nistp256, but inside it is ssh-ed25519",
+    )
+    yield (
+        "a hardware type in front",
+        f"{hardware.type} {text}",
+        unreadable,
+        "but inside it is ssh-ed25519",
+    )
+    yield (
+        "another type inside",
+        spelled(kind, hardware.blob),
+        unreadable,
+        f"but inside it is {hardware.type}",
+    )
 
     yield "dsa", sshkeygen.pair("dsa").public_key, weak, "DSA"
     yield "dsa inside", f"{kind} {sshkeygen.pair('dsa').public_key.split()[1]}", weak, "DSA"
-    yield "a certificate", sshkeygen.certificate(sshkeygen.pair("ed25519"), sshkeygen.pair("ecdsa-256")), unsupported, "Certificates"
-    yield "ed448", public_line(ssh_string("ssh-ed448") + ssh_string(bytes(57))), unsupported, "'ssh-ed448' is not accepted"
-    yield "a signature's name", f"rsa-sha2-512 {text}", unsupported, "'rsa-sha2-512' is not accepted"
-    yield "a webauthn signature's name", f"webauthn-sk-ecdsa-sha2-nistp256@openssh.com {text}", unsupported, "'webauthn-sk-ecdsa-sha2-"
+    yield (
+        "a certificate",
+        sshkeygen.certificate(sshkeygen.pair("ed25519"), sshkeygen.pair("ecdsa-256")),
+        unsupported,
+        "Certificates",
+    )
+    yield (
+        "ed448",
+        public_line(ssh_string("ssh-ed448") + ssh_string(bytes(57))),
+        unsupported,
+        "'ssh-ed448' is not accepted",
+    )
+    yield (
+        "a signature's name",
+        f"rsa-sha2-512 {text}",
+        unsupported,
+        "'rsa-sha2-512' is not accepted",
+    )
+    yield (
+        "a webauthn signature's name",
+        f"webauthn-sk-ecdsa-sha2-nistp256@openssh.com {text}",
+        unsupported,
+        "'webauthn-sk-ecdsa-sha2-",
+    )
     yield "a type to confuse a terminal", f"\x1b[2J {text}", unsupported, r"'\x1b[2J'"
     yield "a type without end", f"{'x' * 9000} {text}", unsupported, f"'{'x' * 64}' is"
 
-    yield "rsa-2048", sshkeygen.pair("rsa-2048").public_key, weak, "2048 bits, and 3072 is the least"
+    yield (
+        "rsa-2048",
+        sshkeygen.pair("rsa-2048").public_key,
+        weak,
+        "2048 bits, and 3072 is the least",
+    )
     yield "rsa of 3071 bits", rsa(modulus=2**3071 - 1), weak, "3071 bits"
-    yield "rsa of 16385 bits", rsa(modulus=2**16385 - 1), unsupported, "16385 bits, and 16384 is the most"
+    yield (
+        "rsa of 16385 bits",
+        rsa(modulus=2**16385 - 1),
+        unsupported,
+        "16385 bits, and 16384 is the most",
+    )
     yield "rsa of one bit", rsa(modulus=1), weak, "1 bits"
     yield "rsa with an even modulus", rsa(modulus=2**3072 - 2), weak, "even modulus"
     yield "rsa with an even exponent", rsa(exponent=ssh_mpint(65536)), weak, "bad exponent"
     yield "rsa with the exponent 1", rsa(exponent=ssh_mpint(1)), weak, "bad exponent"
     yield "rsa with a huge exponent", rsa(exponent=ssh_mpint(2**64 + 1)), weak, "bad exponent"
     yield "rsa with the exponent 0", rsa(exponent=ssh_mpint(0)), unreadable, "not positive"
-    yield "rsa with the exponent 0, spelled out", rsa(exponent=ssh_string(b"\0")), unreadable, "needless leading zeros"
-    yield "rsa with a negative exponent", rsa(exponent=ssh_string(b"\xff")), unreadable, "not positive"
-    yield "rsa with a negative modulus", rsa(modulus=ssh_string(b"\xff" * 384)), unreadable, "not positive"
-    yield "rsa with a longer spelling", rsa(modulus=ssh_string(b"\0\0" + b"\xff" * 384)), unreadable, "needless leading zeros"
+    yield (
+        "rsa with the exponent 0, spelled out",
+        rsa(exponent=ssh_string(b"\0")),
+        unreadable,
+        "needless leading zeros",
+    )
+    yield (
+        "rsa with a negative exponent",
+        rsa(exponent=ssh_string(b"\xff")),
+        unreadable,
+        "not positive",
+    )
+    yield (
+        "rsa with a negative modulus",
+        rsa(modulus=ssh_string(b"\xff" * 384)),
+        unreadable,
+        "not positive",
+    )
+    yield (
+        "rsa with a longer spelling",
+        rsa(modulus=ssh_string(b"\0\0" + b"\xff" * 384)),
+        unreadable,
+        "needless leading zeros",
+    )
 
     yield "ed25519 of 31 bytes", ed25519(point[:31]), unreadable, "not 32 bytes"
     yield "ed25519 of 33 bytes", ed25519(point + b"\0"), unreadable, "not 32 bytes"
-    yield "ed25519 beside the curve", ed25519((2).to_bytes(32, "little")), unreadable, "not on its curve"
-    yield "ed25519 with a longer spelling", ed25519((P + 3).to_bytes(32, "little")), unreadable, "not on its curve"
-    yield "ed25519, the neutral point with a longer spelling", ed25519((P + 1).to_bytes(32, "little")), unreadable, "not on its curve"
+    yield (
+        "ed25519 beside the curve",
+        ed25519((2).to_bytes(32, "little")),
+        unreadable,
+        "not on its curve",
+    )
+    yield (
+        "ed25519 with a longer spelling",
+        ed25519((P + 3).to_bytes(32, "little")),
+        unreadable,
+        "not on its curve",
+    )
+    yield (
+        "ed25519, the neutral point with a longer spelling",
+        ed25519((P + 1).to_bytes(32, "little")),
+        unreadable,
+        "not on its curve",
+    )
     for number, low in enumerate(map(bytes.fromhex, LOW_ORDER)):
         yield f"ed25519 of low order, {number}", ed25519(low), weak, "low order"
         hardware_line = ed25519(low, hardware.type, ssh_string("ssh:"))
         yield f"ed25519 of low order, {number}, as if in hardware", hardware_line, weak, "low order"
 
     uncompressed = p256()
-    yield "ecdsa, compressed", ecdsa(p256(PublicFormat.CompressedPoint)), unreadable, "not an uncompressed one"
-    yield "ecdsa, hybrid", ecdsa(bytes([6 + uncompressed[-1] % 2]) + uncompressed[1:]), unreadable, "not an uncompressed one"
+    yield (
+        "ecdsa, compressed",
+        ecdsa(p256(PublicFormat.CompressedPoint)),
+        unreadable,
+        "not an uncompressed one",
+    )
+    yield (
+        "ecdsa, hybrid",
+        ecdsa(bytes([6 + uncompressed[-1] % 2]) + uncompressed[1:]),
+        unreadable,
+        "not an uncompressed one",
+    )
     yield "ecdsa, the point at infinity", ecdsa(b"\0"), unreadable, "not an uncompressed one"
     yield "ecdsa, no point", ecdsa(b""), unreadable, "not an uncompressed one"
-    yield "ecdsa beside the curve", ecdsa(uncompressed[:-1] + bytes([uncompressed[-1] ^ 1])), unreadable, "not on its curve"
-    yield "ecdsa with a tiny coordinate", ecdsa(b"\x04" + (5).to_bytes(32, "big") + bytes.fromhex(P256_Y_OF_5)), weak, "outside the bounds"
-    yield "ecdsa with a coordinate beyond the order", ecdsa(b"\x04" + b"\xff" * 64), weak, "outside the bounds"
-    yield "ecdsa on the wrong curve", ecdsa(uncompressed, 384), unreadable, "not an uncompressed one"
-    yield "ecdsa of another curve's name", ecdsa(uncompressed, 256, "nistp384"), unreadable, "curve is not that of its type"
+    yield (
+        "ecdsa beside the curve",
+        ecdsa(uncompressed[:-1] + bytes([uncompressed[-1] ^ 1])),
+        unreadable,
+        "not on its curve",
+    )
+    yield (
+        "ecdsa with a tiny coordinate",
+        ecdsa(b"\x04" + (5).to_bytes(32, "big") + bytes.fromhex(P256_Y_OF_5)),
+        weak,
+        "outside the bounds",
+    )
+    yield (
+        "ecdsa with a coordinate beyond the order",
+        ecdsa(b"\x04" + b"\xff" * 64),
+        weak,
+        "outside the bounds",
+    )
+    yield (
+        "ecdsa on the wrong curve",
+        ecdsa(uncompressed, 384),
+        unreadable,
+        "not an uncompressed one",
+    )
+    yield (
+        "ecdsa of another curve's name",
+        ecdsa(uncompressed, 256, "nistp384"),
+        unreadable,
+        "curve is not that of its type",
+    )
 
     for foreign in ("https://example.com", "", "SSH:", "xssh:"):
-        yield f"a hardware key for {foreign!r}", SoftwareAuthenticator("ed25519", foreign).public_key, unsupported, "made neither for SSH"
-    yield "a hardware key with a NUL", SoftwareAuthenticator("ed25519", "ssh:\0").public_key, unreadable, "NUL"
-    yield "a hardware key without application", ed25519(point, hardware.type), unreadable, "ends too early"
+        yield (
+            f"a hardware key for {foreign!r}",
+            SoftwareAuthenticator("ed25519", foreign).public_key,
+            unsupported,
+            "made neither for SSH",
+        )
+    yield (
+        "a hardware key with a NUL",
+        SoftwareAuthenticator("ed25519", "ssh:\0").public_key,
+        unreadable,
+        "NUL",
+    )
+    yield (
+        "a hardware key without application",
+        ed25519(point, hardware.type),
+        unreadable,
+        "ends too early",
+    )
 
 
 def test_every_refusal_has_its_name() -> None:
@@ -226,7 +410,9 @@ def test_every_refusal_has_its_name() -> None:
     assert len({name for name, *_ in rows}) == len(rows)
     for name, line, reason, part in rows:
         refusal = refused(line)
-        assert (refusal.reason, part in str(refusal)) == (reason, True), f"{name}: {refusal.reason}: {refusal}"
+        assert (refusal.reason, part in str(refusal)) == (reason, True), (
+            f"{name}: {refusal.reason}: {refusal}"
+        )
         assert str(refusal).isprintable(), name
         assert str(refusal).endswith("."), name
         assert len(str(refusal)) < 500, name
@@ -287,4 +473,6 @@ def test_ssh_keygen_accepts_whatever_we_accept() -> None:
             if key is not None:
                 accepted.append(key)
     assert accepted
-    assert sshkeygen.fingerprints(spelled(key.type, key.blob) for key in accepted) == [key.fingerprint for key in accepted]
+    assert sshkeygen.fingerprints(spelled(key.type, key.blob) for key in accepted) == [
+        key.fingerprint for key in accepted
+    ]

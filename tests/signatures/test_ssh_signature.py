@@ -18,7 +18,14 @@ from hypothesis import strategies as st
 
 from countersign.signatures import ssh_signature
 from countersign.signatures.ssh_key import parse_public_key
-from countersign.signatures.ssh_signature import APPROVE, REJECT, SignatureFault, SignatureRefused, parse_signature, verify
+from countersign.signatures.ssh_signature import (
+    APPROVE,
+    REJECT,
+    SignatureFault,
+    SignatureRefused,
+    parse_signature,
+    verify,
+)
 from tests.support import sshkeygen
 from tests.support.authenticator import (
     USER_PRESENT,
@@ -78,7 +85,9 @@ def test_a_signature_of_a_touched_hardware_key(kind: str, flags: int, hash_algor
     assert signature.key == parse_public_key(hardware(kind).public_key)
     assert signature.key.hardware
     assert (signature.flags, signature.counter) == (flags, hardware(kind).counter)
-    assert sshkeygen.verifies(hardware(kind).public_key, MESSAGE, armored, REJECT), "the authenticator of the tests is as a real one"
+    assert sshkeygen.verifies(hardware(kind).public_key, MESSAGE, armored, REJECT), (
+        "the authenticator of the tests is as a real one"
+    )
 
 
 @pytest.mark.parametrize("algorithm", ["rsa-sha2-256", "rsa-sha2-512"])
@@ -91,7 +100,9 @@ def test_both_sha2_signatures_of_rsa(algorithm: str) -> None:
     assert sshkeygen.verifies(sshkeygen.pair("rsa-3072").public_key, MESSAGE, armored, APPROVE)
 
 
-@pytest.mark.parametrize("message", [b"", b"\n", b"\0" * 5000, bytes(range(256)), "Ünïcode ✓\r\n".encode()])
+@pytest.mark.parametrize(
+    "message", [b"", b"\n", b"\0" * 5000, bytes(range(256)), "Ünïcode ✓\r\n".encode()]
+)
 def test_any_bytes_can_be_signed(message: bytes) -> None:
     verify(parse_signature(sshkeygen.pair("ed25519").sign(message, APPROVE)), message, APPROVE)
 
@@ -133,7 +144,12 @@ def signer(name: str) -> SoftwareAuthenticator | sshkeygen.KeyPair:
 @pytest.mark.parametrize("name", SIGNERS)
 def test_another_text(name: str) -> None:
     armored = signer(name).sign(MESSAGE, APPROVE)
-    for other in (MESSAGE.replace(b"DELETE", b"UPDATE"), MESSAGE + b"\n", MESSAGE.removesuffix(b"\n"), b""):
+    for other in (
+        MESSAGE.replace(b"DELETE", b"UPDATE"),
+        MESSAGE + b"\n",
+        MESSAGE.removesuffix(b"\n"),
+        b"",
+    ):
         assert fault(armored, other).reason is SignatureFault.BAD_SIGNATURE
 
 
@@ -144,21 +160,41 @@ def test_another_namespace(name: str) -> None:
     assert refusal.reason is SignatureFault.WRONG_NAMESPACE
     assert f"-n {APPROVE}" in str(refusal)
     # Written over in the signature, it is no longer what was signed.
-    assert fault(replace(take_apart(armored), namespace=APPROVE).armored()).reason is SignatureFault.BAD_SIGNATURE
+    assert (
+        fault(replace(take_apart(armored), namespace=APPROVE).armored()).reason
+        is SignatureFault.BAD_SIGNATURE
+    )
 
 
 @pytest.mark.parametrize(
-    "namespace", ["file", "git", f"{APPROVE} ", APPROVE.upper(), APPROVE[:-1], f"x{APPROVE}", f"{APPROVE},{REJECT}", "*"]
+    "namespace",
+    [
+        "file",
+        "git",
+        f"{APPROVE} ",
+        APPROVE.upper(),
+        APPROVE[:-1],
+        f"x{APPROVE}",
+        f"{APPROVE},{REJECT}",
+        "*",
+    ],
 )
 def test_a_namespace_that_resembles_ours(namespace: str) -> None:
-    assert fault(sshkeygen.pair("ed25519").sign(MESSAGE, namespace)).reason is SignatureFault.WRONG_NAMESPACE
+    assert (
+        fault(sshkeygen.pair("ed25519").sign(MESSAGE, namespace)).reason
+        is SignatureFault.WRONG_NAMESPACE
+    )
 
 
 @pytest.mark.parametrize("name", ["ed25519", "ecdsa-256", "sk-ed25519", "sk-ecdsa"])
 def test_a_borrowed_key(name: str) -> None:
     """Mallory signs and puts Bob's public key inside."""
     is_hardware = name.startswith("sk-")
-    mallory = SoftwareAuthenticator(name.removeprefix("sk-")) if is_hardware else sshkeygen.pair(f"{name}/mallory")
+    mallory = (
+        SoftwareAuthenticator(name.removeprefix("sk-"))
+        if is_hardware
+        else sshkeygen.pair(f"{name}/mallory")
+    )
     bob = signer(name).public_key
     armored = replace(take_apart(mallory.sign(MESSAGE, APPROVE)), key=blob_of(bob)).armored()
     assert parse_signature(armored).key == parse_public_key(bob)
@@ -172,7 +208,10 @@ def test_a_hardware_key_made_for_another_application_is_another_key() -> None:
     armored = signer.sign(MESSAGE, APPROVE)
     verify(parse_signature(armored), MESSAGE, APPROVE)
     assert sshkeygen.verifies(signer.public_key, MESSAGE, armored, APPROVE)
-    assert fault(replace(take_apart(armored), key=renamed.blob).armored()).reason is SignatureFault.BAD_SIGNATURE
+    assert (
+        fault(replace(take_apart(armored), key=renamed.blob).armored()).reason
+        is SignatureFault.BAD_SIGNATURE
+    )
 
 
 @pytest.mark.parametrize("flags", [0, USER_VERIFIED])
@@ -204,9 +243,15 @@ def test_flags_that_mean_something_else(bit: int) -> None:
 
 
 def rsa_signature(name: str, algorithm: str) -> str:
-    hash_of = {"ssh-rsa": hashes.SHA1(), "rsa-sha2-256": hashes.SHA256(), "rsa-sha2-512": hashes.SHA512()}
+    hash_of = {
+        "ssh-rsa": hashes.SHA1(),
+        "rsa-sha2-256": hashes.SHA256(),
+        "rsa-sha2-512": hashes.SHA512(),
+    }
     raw = rsa_key(name).sign(signed_data(MESSAGE, APPROVE), PKCS1v15(), hash_of[algorithm])
-    return Sshsig(blob_of(sshkeygen.pair(name).public_key), ssh_string(algorithm) + ssh_string(raw), APPROVE).armored()
+    return Sshsig(
+        blob_of(sshkeygen.pair(name).public_key), ssh_string(algorithm) + ssh_string(raw), APPROVE
+    ).armored()
 
 
 def test_sha1_is_weak() -> None:
@@ -217,7 +262,10 @@ def test_sha1_is_weak() -> None:
     assert not sshkeygen.verifies(sshkeygen.pair("rsa-3072").public_key, MESSAGE, armored, APPROVE)
 
 
-@pytest.mark.parametrize(("name", "part"), [("rsa-2048", "2048 bits, and 3072 is the least"), ("dsa", "DSA keys are too weak")])
+@pytest.mark.parametrize(
+    ("name", "part"),
+    [("rsa-2048", "2048 bits, and 3072 is the least"), ("dsa", "DSA keys are too weak")],
+)
 def test_weak_keys(name: str, part: str) -> None:
     pair = sshkeygen.pair(name)
     armored = pair.sign(MESSAGE, APPROVE)
@@ -231,7 +279,10 @@ def test_weak_keys(name: str, part: str) -> None:
 def test_the_other_hash_of_rsa_is_another_signature() -> None:
     parts = take_apart(rsa_signature("rsa-3072", "rsa-sha2-256"))
     raw = parts.inner[len(ssh_string("rsa-sha2-256")) :]
-    assert fault(replace(parts, inner=ssh_string("rsa-sha2-512") + raw).armored()).reason is SignatureFault.BAD_SIGNATURE
+    assert (
+        fault(replace(parts, inner=ssh_string("rsa-sha2-512") + raw).armored()).reason
+        is SignatureFault.BAD_SIGNATURE
+    )
 
 
 def test_rsa_signatures_are_as_long_as_their_key() -> None:
@@ -242,7 +293,9 @@ def test_rsa_signatures_are_as_long_as_their_key() -> None:
     raw = rsa_key("rsa-3072").sign(signed_data(message, APPROVE), PKCS1v15(), hashes.SHA512())
     assert raw[0] == 0, "the first number of which that is so; the key never changes"
     whole, stripped = (
-        Sshsig(blob_of(pair.public_key), ssh_string("rsa-sha2-512") + ssh_string(spelling), APPROVE).armored()
+        Sshsig(
+            blob_of(pair.public_key), ssh_string("rsa-sha2-512") + ssh_string(spelling), APPROVE
+        ).armored()
         for spelling in (raw, raw.lstrip(b"\0"))
     )
     verify(parse_signature(whole), message, APPROVE)
@@ -272,7 +325,11 @@ def test_white_space_around_its_lines_is_harmless(spoilt: str) -> None:
 
 def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
     """(name, armored, reason, a part of the sentence)"""
-    bad, unsupported, weak = SignatureFault.MALFORMED, SignatureFault.UNSUPPORTED, SignatureFault.WEAK
+    bad, unsupported, weak = (
+        SignatureFault.MALFORMED,
+        SignatureFault.UNSUPPORTED,
+        SignatureFault.WEAK,
+    )
     armored = sshkeygen.pair("ed25519").sign(MESSAGE, APPROVE)
     parts = take_apart(armored)
     head, *body, foot = armored.removesuffix("\n").split("\n")
@@ -287,8 +344,18 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
     yield "only the first line", head, bad, "does not begin with"
     yield "one line for both ends", lines(f"{head}{foot}"), bad, "does not begin with"
     yield "an empty body", lines(head, foot), bad, "ends too early"
-    yield "another thing's armor", armored.replace("SSH SIGNATURE", "SSH2 SIGNATURE"), bad, "does not begin with"
-    yield "a blank inside a line", lines(head, f"{body[0][:9]} {body[0][9:]}", *body[1:], foot), bad, "not base64"
+    yield (
+        "another thing's armor",
+        armored.replace("SSH SIGNATURE", "SSH2 SIGNATURE"),
+        bad,
+        "does not begin with",
+    )
+    yield (
+        "a blank inside a line",
+        lines(head, f"{body[0][:9]} {body[0][9:]}", *body[1:], foot),
+        bad,
+        "not base64",
+    )
     yield "folded by YAML", armored.replace("\n", " "), bad, "does not begin with"
     yield "a line before it", f"Signature:\n{armored}", bad, "does not begin with"
     yield "a line after it", f"{armored}Good night\n", bad, "does not begin with"
@@ -308,14 +375,39 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
     yield "reserved data", replace(parts, reserved=b"x").armored(), unsupported, "reserved data"
     yield "something behind it", replace(parts, tail=b"\0").armored(), bad, "follows its end"
     yield "no namespace", replace(parts, namespace=b"").armored(), bad, "no namespace"
-    yield "a namespace with a NUL", replace(parts, namespace=APPROVE + "\0").armored(), bad, "not printable ASCII"
-    yield "a namespace beyond ASCII", replace(parts, namespace="approve@b\xfcro").armored(), bad, "not printable ASCII"
+    yield (
+        "a namespace with a NUL",
+        replace(parts, namespace=APPROVE + "\0").armored(),
+        bad,
+        "not printable ASCII",
+    )
+    yield (
+        "a namespace beyond ASCII",
+        replace(parts, namespace="approve@b\xfcro").armored(),
+        bad,
+        "not printable ASCII",
+    )
     for name in ("sha1", "md5", "sha384", "SHA512", "sha512 ", "", "shake_128"):
-        yield f"the hash {name!r}", replace(parts, hash_algorithm=name).armored(), unsupported, f"hash {name!r}"
+        yield (
+            f"the hash {name!r}",
+            replace(parts, hash_algorithm=name).armored(),
+            unsupported,
+            f"hash {name!r}",
+        )
     yield "no key", replace(parts, key=b"").armored(), bad, "ends too early"
-    yield "a key with a tail", replace(parts, key=parts.key + b"\0").armored(), bad, "follows its end"
+    yield (
+        "a key with a tail",
+        replace(parts, key=parts.key + b"\0").armored(),
+        bad,
+        "follows its end",
+    )
     certificate = sshkeygen.certificate(sshkeygen.pair("ed25519"), sshkeygen.pair("ecdsa-256"))
-    yield "a certificate", replace(parts, key=blob_of(certificate)).armored(), unsupported, "Certificates are not accepted"
+    yield (
+        "a certificate",
+        replace(parts, key=blob_of(certificate)).armored(),
+        unsupported,
+        "Certificates are not accepted",
+    )
     low = ssh_string("ssh-ed25519") + ssh_string(bytes([1]) + bytes(31))
     # To the neutral point, (R, s) = (neutral, 0) is a signature of any text whatever.
     forged = ssh_string("ssh-ed25519") + ssh_string(bytes([1]) + bytes(63))
@@ -323,38 +415,127 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
 
     raw = parts.inner[-64:]
     yield "no signature", replace(parts, inner=b"").armored(), bad, "ends too early"
-    yield "63 bytes", replace(parts, inner=ssh_string("ssh-ed25519") + ssh_string(raw[:63])).armored(), bad, "64 bytes"
-    yield "65 bytes", replace(parts, inner=ssh_string("ssh-ed25519") + ssh_string(raw + b"\0")).armored(), bad, "64 bytes"
-    yield "a tail inside", replace(parts, inner=parts.inner + b"\0").armored(), bad, "follows its end"
-    yield "flags on a plain key", replace(parts, inner=parts.inner + b"\1\0\0\0\1").armored(), bad, "follows its end"
-    for algorithm in ("ssh-ed448", "ssh-rsa", "sk-ssh-ed25519@openssh.com", "ssh-ed25519\\", "SSH-ED25519", ""):
+    yield (
+        "63 bytes",
+        replace(parts, inner=ssh_string("ssh-ed25519") + ssh_string(raw[:63])).armored(),
+        bad,
+        "64 bytes",
+    )
+    yield (
+        "65 bytes",
+        replace(parts, inner=ssh_string("ssh-ed25519") + ssh_string(raw + b"\0")).armored(),
+        bad,
+        "64 bytes",
+    )
+    yield (
+        "a tail inside",
+        replace(parts, inner=parts.inner + b"\0").armored(),
+        bad,
+        "follows its end",
+    )
+    yield (
+        "flags on a plain key",
+        replace(parts, inner=parts.inner + b"\1\0\0\0\1").armored(),
+        bad,
+        "follows its end",
+    )
+    for algorithm in (
+        "ssh-ed448",
+        "ssh-rsa",
+        "sk-ssh-ed25519@openssh.com",
+        "ssh-ed25519\\",
+        "SSH-ED25519",
+        "",
+    ):
         inner = ssh_string(algorithm) + ssh_string(raw)
-        yield f"the algorithm {algorithm!r}", replace(parts, inner=inner).armored(), unsupported, f"says {algorithm!r}"
+        yield (
+            f"the algorithm {algorithm!r}",
+            replace(parts, inner=inner).armored(),
+            unsupported,
+            f"says {algorithm!r}",
+        )
 
     sk = take_apart(hardware("ecdsa").sign(MESSAGE, APPROVE))
-    webauthn = ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + sk.inner[len(ssh_string(hardware("ecdsa").type)) :]
-    yield "webauthn", replace(sk, inner=webauthn).armored(), unsupported, "says 'webauthn-sk-ecdsa-sha2-nistp256@openssh.com'"
-    yield "a hardware signature without flags", replace(sk, inner=sk.inner[:-5]).armored(), bad, "ends too early"
-    yield "a hardware signature with a short counter", replace(sk, inner=sk.inner[:-1]).armored(), bad, "ends too early"
-    yield "a hardware signature with a tail", replace(sk, inner=sk.inner + b"\0").armored(), bad, "follows its end"
+    webauthn = (
+        ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com")
+        + sk.inner[len(ssh_string(hardware("ecdsa").type)) :]
+    )
+    yield (
+        "webauthn",
+        replace(sk, inner=webauthn).armored(),
+        unsupported,
+        "says 'webauthn-sk-ecdsa-sha2-nistp256@openssh.com'",
+    )
+    yield (
+        "a hardware signature without flags",
+        replace(sk, inner=sk.inner[:-5]).armored(),
+        bad,
+        "ends too early",
+    )
+    yield (
+        "a hardware signature with a short counter",
+        replace(sk, inner=sk.inner[:-1]).armored(),
+        bad,
+        "ends too early",
+    )
+    yield (
+        "a hardware signature with a tail",
+        replace(sk, inner=sk.inner + b"\0").armored(),
+        bad,
+        "follows its end",
+    )
 
     p256 = take_apart(sshkeygen.pair("ecdsa-256").sign(MESSAGE, APPROVE))
     r, s = ecdsa_numbers(p256.inner)
     yield "r = 0", replace(p256, inner=ecdsa_inner(0, s)).armored(), bad, "not positive"
     yield "s = 0", replace(p256, inner=ecdsa_inner(r, 0)).armored(), bad, "not positive"
-    yield "r + n", replace(p256, inner=ecdsa_inner(r + P256_ORDER, s)).armored(), bad, "below the order"
-    yield "s + n", replace(p256, inner=ecdsa_inner(r, s + P256_ORDER)).armored(), bad, "below the order"
-    yield "a third number", replace(p256, inner=ecdsa_inner(r, s, ssh_mpint(1))).armored(), bad, "follows its end"
-    negative = ssh_string("ecdsa-sha2-nistp256") + ssh_string(ssh_string(b"\x80" + bytes(31)) + ssh_mpint(s))
+    yield (
+        "r + n",
+        replace(p256, inner=ecdsa_inner(r + P256_ORDER, s)).armored(),
+        bad,
+        "below the order",
+    )
+    yield (
+        "s + n",
+        replace(p256, inner=ecdsa_inner(r, s + P256_ORDER)).armored(),
+        bad,
+        "below the order",
+    )
+    yield (
+        "a third number",
+        replace(p256, inner=ecdsa_inner(r, s, ssh_mpint(1))).armored(),
+        bad,
+        "follows its end",
+    )
+    negative = ssh_string("ecdsa-sha2-nistp256") + ssh_string(
+        ssh_string(b"\x80" + bytes(31)) + ssh_mpint(s)
+    )
     yield "a negative r", replace(p256, inner=negative).armored(), bad, "not positive"
-    longer = ssh_string("ecdsa-sha2-nistp256") + ssh_string(ssh_string(bytes(2) + r.to_bytes(32, "big")) + ssh_mpint(s))
-    yield "an r with zeros in front", replace(p256, inner=longer).armored(), bad, "needless leading zeros"
+    longer = ssh_string("ecdsa-sha2-nistp256") + ssh_string(
+        ssh_string(bytes(2) + r.to_bytes(32, "big")) + ssh_mpint(s)
+    )
+    yield (
+        "an r with zeros in front",
+        replace(p256, inner=longer).armored(),
+        bad,
+        "needless leading zeros",
+    )
 
     rsa = take_apart(sshkeygen.pair("rsa-3072").sign(MESSAGE, APPROVE))
     zero_in_front = ssh_string("rsa-sha2-512") + ssh_string(b"\0" + rsa.inner[-384:])
-    yield "an rsa signature with a zero in front", replace(rsa, inner=zero_in_front).armored(), bad, "not as long as the RSA key"
+    yield (
+        "an rsa signature with a zero in front",
+        replace(rsa, inner=zero_in_front).armored(),
+        bad,
+        "not as long as the RSA key",
+    )
     named = ssh_string("rsa-sha2-384") + ssh_string(rsa.inner[-384:])
-    yield "rsa with a hash of its own", replace(rsa, inner=named).armored(), unsupported, "rsa-sha2-256 or rsa-sha2-512"
+    yield (
+        "rsa with a hash of its own",
+        replace(rsa, inner=named).armored(),
+        unsupported,
+        "rsa-sha2-256 or rsa-sha2-512",
+    )
 
 
 def test_every_refusal_has_its_name() -> None:
@@ -364,7 +545,9 @@ def test_every_refusal_has_its_name() -> None:
         with pytest.raises(SignatureRefused) as caught:
             parse_signature(armored)
         refusal = caught.value
-        assert (refusal.reason, part in str(refusal)) == (reason, True), f"{name}: {refusal.reason}: {refusal}"
+        assert (refusal.reason, part in str(refusal)) == (reason, True), (
+            f"{name}: {refusal.reason}: {refusal}"
+        )
         assert str(refusal).isprintable(), name
         assert str(refusal).endswith("."), name
         assert len(str(refusal)) < 500, name
@@ -394,10 +577,14 @@ def test_an_algorithm_that_openssl_does_not_know(monkeypatch: pytest.MonkeyPatch
         raise UnsupportedAlgorithm("no such thing in FIPS mode")
 
     monkeypatch.setattr(ssh_signature, "_check_value", missing)
-    assert fault(sshkeygen.pair("ed25519").sign(MESSAGE, APPROVE)).reason is SignatureFault.UNSUPPORTED
+    assert (
+        fault(sshkeygen.pair("ed25519").sign(MESSAGE, APPROVE)).reason is SignatureFault.UNSUPPORTED
+    )
 
 
-@given(st.text() | st.binary().map(armor) | st.binary().map(lambda raw: armor(b"SSHSIG\0\0\0\1" + raw)))
+@given(
+    st.text() | st.binary().map(armor) | st.binary().map(lambda raw: armor(b"SSHSIG\0\0\0\1" + raw))
+)
 @settings(deadline=None)
 def test_nothing_but_a_refusal_escapes(text: str) -> None:
     with pytest.raises(SignatureRefused):

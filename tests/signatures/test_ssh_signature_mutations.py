@@ -53,7 +53,9 @@ def test_every_neighbour_of_a_signature(name: str) -> None:
     valid = blob(name)
     assert proves(armor(valid))
     others = [other for other in neighbours(valid) if other != valid]
-    assert [other.hex() for other in others[:: 1 if name in WHOLE else 7] if proves(armor(other))] == []
+    assert [
+        other.hex() for other in others[:: 1 if name in WHOLE else 7] if proves(armor(other))
+    ] == []
 
 
 @given(st.sampled_from(SIGNERS), st.data())

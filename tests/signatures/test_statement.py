@@ -20,17 +20,32 @@ from countersign.kube.document import parse
 from countersign.resources.digests import digest_deleted, digest_written
 from countersign.resources.schema import parse_change_request
 from countersign.resources.schema.reviewer import MOST_KEYS
-from countersign.resources.types import Change, ChangeRequest, Cluster, Losses, Meta, Requester, Target
+from countersign.resources.types import (
+    Change,
+    ChangeRequest,
+    Cluster,
+    Losses,
+    Meta,
+    Requester,
+    Target,
+)
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.statement import act_of, change_lines, names_of, render, timestamp
 from tests.support.objects import change_request, key_of
 
 VECTORS = Path(__file__).parent / "vectors"
-WHOLE_SECONDS = st.datetimes(min_value=datetime(2000, 1, 1), max_value=datetime(2100, 1, 1), timezones=st.just(UTC)).map(  # noqa: DTZ001  # hypothesis wants naive bounds beside `timezones`
-    lambda moment: moment.replace(microsecond=0)
-)
+# Hypothesis wants naive bounds beside `timezones`.
+WHOLE_SECONDS = st.datetimes(
+    min_value=datetime(2000, 1, 1),  # noqa: DTZ001  # see above
+    max_value=datetime(2100, 1, 1),  # noqa: DTZ001  # see above
+    timezones=st.just(UTC),
+).map(lambda moment: moment.replace(microsecond=0))
 # Alphabets that hold what could end a line, close a string, or pass for another line.
-spiteful = st.text(st.sampled_from('a"\\\n\r\t\x00\x1b\x7f\x85\u2028\u00e4\U0001f600: []0,') | st.characters(codec="utf-8"), max_size=8)
+spiteful = st.text(
+    st.sampled_from('a"\\\n\r\t\x00\x1b\x7f\x85\u2028\u00e4\U0001f600: []0,')
+    | st.characters(codec="utf-8"),
+    max_size=8,
+)
 lists = st.lists(spiteful, max_size=3).map(tuple)
 counts = st.none() | st.integers(0, 20)
 requests = st.builds(
@@ -51,7 +66,9 @@ requests = st.builds(
 
 
 @given(requests, requests, st.data())
-def test_two_change_requests_never_have_the_same_text(request: ChangeRequest, other: ChangeRequest, data: st.DataObject) -> None:
+def test_two_change_requests_never_have_the_same_text(
+    request: ChangeRequest, other: ChangeRequest, data: st.DataObject
+) -> None:
     """Neither any two, nor two that differ in one field."""
     path = data.draw(st.sampled_from(list(_leaves(request))))
     for another in (other, _with_leaf(request, path, other)):
@@ -59,7 +76,9 @@ def test_two_change_requests_never_have_the_same_text(request: ChangeRequest, ot
 
 
 @given(requests)
-def test_every_line_is_printable_ascii_and_a_reader_finds_each_value_again(request: ChangeRequest) -> None:
+def test_every_line_is_printable_ascii_and_a_reader_finds_each_value_again(
+    request: ChangeRequest,
+) -> None:
     text = render(request)
     assert text.endswith("\n")
     assert not text.endswith("\n\n")
@@ -67,7 +86,9 @@ def test_every_line_is_printable_ascii_and_a_reader_finds_each_value_again(reque
     assert first == "kube-countersign.dev/v1alpha1"
     for line in lines:
         assert re.fullmatch(r"[A-Za-z]+(\.[A-Za-z]+)?(\[\d+\])?: [ -~]+", line), line
-    values = {path: json.loads(value) for path, _, value in (line.partition(": ") for line in lines)}
+    values = {
+        path: json.loads(value) for path, _, value in (line.partition(": ") for line in lines)
+    }
     assert values["requester.username"] == request.requester.username
     assert values["target.group"] == request.target.group
     assert values["target.namespace"] == (request.target.namespace or None)
@@ -77,7 +98,10 @@ def test_every_line_is_printable_ascii_and_a_reader_finds_each_value_again(reque
 
 
 def test_times_are_whole_seconds_in_utc() -> None:
-    assert timestamp(datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2)))) == "2026-11-22T21:30:15Z"
+    assert (
+        timestamp(datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2))))
+        == "2026-11-22T21:30:15Z"
+    )
 
 
 # ── vectors ───────────────────────────────────────────────────────────────────────────────────────
@@ -93,7 +117,9 @@ def vectors(kind: str) -> list[Any]:
 def test_vectors_of_acts_names_and_statements(path: Path) -> None:
     vector = parse(path.read_text())
     statement = path.with_suffix(".statement.txt").read_bytes()
-    request = parse_change_request({**vector["changeRequest"], "spec": {**vector["changeRequest"]["spec"], "statement": "any"}})
+    request = parse_change_request(
+        {**vector["changeRequest"], "spec": {**vector["changeRequest"]["spec"], "statement": "any"}}
+    )
     assert act_of(request) == vector["act"]
     assert list(names_of(request)) == vector["names"]
     assert render(request).encode("ascii") == statement
@@ -117,20 +143,60 @@ _PLAIN = change_request()
 @pytest.mark.parametrize(
     ("other", "same"),
     [
-        pytest.param(replace(_PLAIN, cluster=Cluster("prod-eu-1", "another")), False, id="another cluster"),
-        pytest.param(replace(_PLAIN, cluster=Cluster("renamed", _PLAIN.cluster.uid)), True, id="the cluster's name is for people"),
+        pytest.param(
+            replace(_PLAIN, cluster=Cluster("prod-eu-1", "another")), False, id="another cluster"
+        ),
+        pytest.param(
+            replace(_PLAIN, cluster=Cluster("renamed", _PLAIN.cluster.uid)),
+            True,
+            id="the cluster's name is for people",
+        ),
         pytest.param(replace(_PLAIN, operation="UPDATE"), False, id="another operation"),
-        pytest.param(replace(_PLAIN, target=replace(_PLAIN.target, group="x")), False, id="another group"),
-        pytest.param(replace(_PLAIN, target=replace(_PLAIN.target, version="v2")), True, id="another version of the API"),
-        pytest.param(replace(_PLAIN, target=replace(_PLAIN.target, resource="nodes")), False, id="another kind"),
-        pytest.param(replace(_PLAIN, target=replace(_PLAIN.target, namespace="n")), False, id="another namespace"),
-        pytest.param(replace(_PLAIN, target=replace(_PLAIN.target, name="n")), False, id="another name"),
-        pytest.param(replace(_PLAIN, target=replace(_PLAIN.target, uid="n")), False, id="another object of that name"),
+        pytest.param(
+            replace(_PLAIN, target=replace(_PLAIN.target, group="x")), False, id="another group"
+        ),
+        pytest.param(
+            replace(_PLAIN, target=replace(_PLAIN.target, version="v2")),
+            True,
+            id="another version of the API",
+        ),
+        pytest.param(
+            replace(_PLAIN, target=replace(_PLAIN.target, resource="nodes")),
+            False,
+            id="another kind",
+        ),
+        pytest.param(
+            replace(_PLAIN, target=replace(_PLAIN.target, namespace="n")),
+            False,
+            id="another namespace",
+        ),
+        pytest.param(
+            replace(_PLAIN, target=replace(_PLAIN.target, name="n")), False, id="another name"
+        ),
+        pytest.param(
+            replace(_PLAIN, target=replace(_PLAIN.target, uid="n")),
+            False,
+            id="another object of that name",
+        ),
         pytest.param(replace(_PLAIN, change=Change(old="x")), False, id="another old content"),
-        pytest.param(replace(_PLAIN, change=replace(_PLAIN.change, new="x")), False, id="another new content"),
-        pytest.param(replace(_PLAIN, change=replace(_PLAIN.change, lines=("x",))), True, id="lines are for people"),
-        pytest.param(replace(_PLAIN, requester=replace(_PLAIN.requester, key="x")), False, id="another requester"),
-        pytest.param(replace(_PLAIN, requester=replace(_PLAIN.requester, username="x")), True, id="another session of that key"),
+        pytest.param(
+            replace(_PLAIN, change=replace(_PLAIN.change, new="x")), False, id="another new content"
+        ),
+        pytest.param(
+            replace(_PLAIN, change=replace(_PLAIN.change, lines=("x",))),
+            True,
+            id="lines are for people",
+        ),
+        pytest.param(
+            replace(_PLAIN, requester=replace(_PLAIN.requester, key="x")),
+            False,
+            id="another requester",
+        ),
+        pytest.param(
+            replace(_PLAIN, requester=replace(_PLAIN.requester, username="x")),
+            True,
+            id="another session of that key",
+        ),
         pytest.param(replace(_PLAIN, losses=Losses(9, 9)), True, id="losses"),
         pytest.param(replace(_PLAIN, environments=("x",)), True, id="environments"),
         pytest.param(replace(_PLAIN, expires_at=_PLAIN.expires_at + timedelta(1)), True, id="time"),
@@ -148,7 +214,9 @@ def test_names_are_those_of_objects_and_grow_longer(request: ChangeRequest) -> N
     assert lengths == [8, 16, 32, 64]
     for name in found:
         assert len(name) <= 253
-        assert re.fullmatch(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?", name) or not re.search("[a-z0-9]", request.operation.lower()), name
+        assert re.fullmatch(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?", name) or not re.search(
+            "[a-z0-9]", request.operation.lower()
+        ), name
 
 
 def test_a_name_says_what_it_is_about_and_differs_by_round() -> None:
@@ -156,9 +224,13 @@ def test_a_name_says_what_it_is_about_and_differs_by_round() -> None:
     assert re.fullmatch(r"delete-namespace-payments-[0-9a-f]{8}", first)
     assert next(names_of(replace(_PLAIN, round=2))) != first
     claim = replace(_PLAIN, target=Target("", "v1", "persistentvolumeclaims", "data.db", "shop"))
-    digest = hashlib.sha256(json.dumps([act_of(claim), 1], separators=(",", ":")).encode()).hexdigest()
+    digest = hashlib.sha256(
+        json.dumps([act_of(claim), 1], separators=(",", ":")).encode()
+    ).hexdigest()
     ends = (digest[:8], digest[:16], digest[:32], digest)
-    assert list(names_of(claim)) == [f"delete-persistentvolumeclaim-shop-data-db-{end}" for end in ends]
+    assert list(names_of(claim)) == [
+        f"delete-persistentvolumeclaim-shop-data-db-{end}" for end in ends
+    ]
     endless = next(names_of(replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250))))
     assert len(endless) == 150 + 1 + 8
 
@@ -251,7 +323,10 @@ def test_lines_say_what_differs() -> None:
         "metadata": {"labels": {"c": "d"}, "resourceVersion": "2"},
         "status": {},
     }
-    assert change_lines(old, new) == ("spec.approvals.required: 3 -> 2", 'metadata.labels."a/b": "x" -> absent')
+    assert change_lines(old, new) == (
+        "spec.approvals.required: 3 -> 2",
+        'metadata.labels."a/b": "x" -> absent',
+    )
     assert change_lines(old, old) == ()
 
 
@@ -274,16 +349,24 @@ def test_both_sides_of_a_long_line_can_be_read() -> None:
 
 def test_of_a_long_list_only_what_comes_and_goes() -> None:
     names = [f"person-{number}@example.com" for number in range(40)]
-    [line] = change_lines({"spec": {"usernames": names}}, {"spec": {"usernames": [*names[1:], "mallory"]}})
+    [line] = change_lines(
+        {"spec": {"usernames": names}}, {"spec": {"usernames": [*names[1:], "mallory"]}}
+    )
     assert line == 'spec.usernames: added ["mallory"], removed ["person-0@example.com"]'
     [line] = change_lines({"spec": {"usernames": names}}, {"spec": {"usernames": names[::-1]}})
     assert '-> ["person-39@example.com"' in line, "another order is all that there is to tell"
 
 
 def test_long_things_that_come_have_a_line_each() -> None:
-    accounts = [{"kind": "ServiceAccount", "namespace": "storage", "name": f"driver-{index}"} for index in range(9)]
+    accounts = [
+        {"kind": "ServiceAccount", "namespace": "storage", "name": f"driver-{index}"}
+        for index in range(9)
+    ]
     lines = change_lines({"spec": {"except": []}}, {"spec": {"except": accounts}})
-    assert lines[0] == 'spec.except: added {"kind":"ServiceAccount","name":"driver-0","namespace":"storage"}'
+    assert (
+        lines[0]
+        == 'spec.except: added {"kind":"ServiceAccount","name":"driver-0","namespace":"storage"}'
+    )
     assert len(lines) == 9
 
 
@@ -291,7 +374,12 @@ def reviewer(*names: str, until: str = "", **keys: str) -> dict[str, Any]:
     """With the software key of each name, or the given ones."""
     found = {name: key_of(name).public_key for name in names} | keys
     more = {"notAfter": until} if until else {}
-    return {"spec": {"usernames": ["bob"], "keys": [{"name": name, "publicKey": line, **more} for name, line in found.items()]}}
+    return {
+        "spec": {
+            "usernames": ["bob"],
+            "keys": [{"name": name, "publicKey": line, **more} for name, line in found.items()],
+        }
+    }
 
 
 def fingerprint(name: str) -> str:
@@ -309,35 +397,60 @@ def test_a_long_list_hides_neither_a_key_nor_is_it_hidden_by_labels() -> None:
 
 def test_whoever_signs_for_a_key_reads_its_name_and_its_fingerprint() -> None:
     laptop, phone = fingerprint("laptop"), fingerprint("phone")
-    assert change_lines(reviewer("laptop"), reviewer("laptop", "phone")) == (f"spec.keys.phone: absent -> {phone}",)
-    assert change_lines(reviewer("laptop"), reviewer(laptop=key_of("phone").public_key)) == (f"spec.keys.laptop: {laptop} -> {phone}",)
+    assert change_lines(reviewer("laptop"), reviewer("laptop", "phone")) == (
+        f"spec.keys.phone: absent -> {phone}",
+    )
+    assert change_lines(reviewer("laptop"), reviewer(laptop=key_of("phone").public_key)) == (
+        f"spec.keys.laptop: {laptop} -> {phone}",
+    )
     assert change_lines(reviewer("laptop"), reviewer("laptop", until="2027-11-01T00:00:00Z")) == (
         f'spec.keys.laptop: {laptop} -> {laptop} until "2027-11-01T00:00:00Z"',
     )
     assert f"spec.keys.laptop: absent -> {laptop}" in change_lines({}, reviewer("laptop"))
-    assert change_lines(reviewer("laptop"), reviewer(laptop=f"{key_of('laptop').public_key} of my laptop\n")) == (), "the same key"
+    assert (
+        change_lines(
+            reviewer("laptop"), reviewer(laptop=f"{key_of('laptop').public_key} of my laptop\n")
+        )
+        == ()
+    ), "the same key"
 
 
 def test_neither_a_long_name_nor_a_long_list_hides_a_new_key() -> None:
     name, until = "a." + "k" * 61, "2027-11-01T00:00:00Z"
     [line] = change_lines(
-        reviewer(**{name: key_of("old").public_key}, until=until), reviewer(**{name: key_of("new").public_key}, until=until)
+        reviewer(**{name: key_of("old").public_key}, until=until),
+        reviewer(**{name: key_of("new").public_key}, until=until),
     )
     assert f'"{name}"' in line
     assert fingerprint("new") in line
     many = [f"key{number}" for number in range(MOST_KEYS)]
-    noise = {"annotations": {f"a{number}": "x" for number in range(50)}, "labels": {f"a{number}": "x" for number in range(50)}}
-    lines = change_lines(reviewer(*(f"old{number}" for number in range(MOST_KEYS))), {**reviewer(*many), "metadata": noise})
+    noise = {
+        "annotations": {f"a{number}": "x" for number in range(50)},
+        "labels": {f"a{number}": "x" for number in range(50)},
+    }
+    lines = change_lines(
+        reviewer(*(f"old{number}" for number in range(MOST_KEYS))),
+        {**reviewer(*many), "metadata": noise},
+    )
     assert [each for each in many if not any(fingerprint(each) in line for line in lines)] == []
     assert lines[-1].endswith("more lines")
 
 
 def test_what_protects_is_told_before_what_is_long() -> None:
     many = {f"label{number}": "x" for number in range(50)}
-    old = {"spec": {"protectFrom": "People", "namespaces": {"selector": {"matchLabels": {}}}}, "metadata": {"labels": {"tier": "prod"}}}
-    new = {"spec": {"protectFrom": "Agents", "namespaces": {"selector": {"matchLabels": many}}}, "metadata": {"annotations": many}}
+    old = {
+        "spec": {"protectFrom": "People", "namespaces": {"selector": {"matchLabels": {}}}},
+        "metadata": {"labels": {"tier": "prod"}},
+    }
+    new = {
+        "spec": {"protectFrom": "Agents", "namespaces": {"selector": {"matchLabels": many}}},
+        "metadata": {"annotations": many},
+    }
     assert change_lines(old, new)[0] == 'spec.protectFrom: "People" -> "Agents"'
-    assert change_lines({**old, "spec": {}}, {**new, "spec": {}})[0] == 'metadata.labels.tier: "prod" -> absent'
+    assert (
+        change_lines({**old, "spec": {}}, {**new, "spec": {}})[0]
+        == 'metadata.labels.tier: "prod" -> absent'
+    )
 
 
 def test_a_forged_review_writes_no_fingerprint() -> None:
@@ -348,7 +461,9 @@ def test_a_forged_review_writes_no_fingerprint() -> None:
     assert change_lines({}, {"spec": {"keys": ["x"]}}) == ('spec.keys: absent -> ["x"]',)
 
 
-@given(st.dictionaries(spiteful, spiteful, max_size=3), st.dictionaries(spiteful, spiteful, max_size=3))
+@given(
+    st.dictionaries(spiteful, spiteful, max_size=3), st.dictionaries(spiteful, spiteful, max_size=3)
+)
 def test_lines_tell_any_change_of_the_spec(old: dict[str, str], new: dict[str, str]) -> None:
     assert bool(change_lines({"spec": old}, {"spec": new})) == (old != new)
 
@@ -368,7 +483,9 @@ def _leaves(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]
 def _with_leaf(value: Any, path: tuple[str, ...], source: Any) -> Any:
     step, *rest = path
     inner: Callable[[], Any] = lambda: getattr(source, step)  # noqa: E731  # two sources of one shape, side by side
-    return replace(value, **{step: _with_leaf(getattr(value, step), tuple(rest), inner()) if rest else inner()})
+    return replace(
+        value, **{step: _with_leaf(getattr(value, step), tuple(rest), inner()) if rest else inner()}
+    )
 
 
 @pytest.mark.parametrize("version", ["v1alpha1", "v1alpha2", "v1"])
@@ -376,6 +493,15 @@ def test_what_is_signed_does_not_depend_on_the_api_version(version: str) -> None
     """All versions of our kinds have one schema; of other people's kinds each version may say it
     otherwise.
     """
-    ours = {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "Reviewer", "metadata": {"name": "bob"}, "spec": {"usernames": ["bob"]}}
-    assert digest_written({**ours, "apiVersion": f"kube-countersign.dev/{version}"}) == digest_written(ours)
-    assert digest_written({**ours, "apiVersion": "example.com/v1"}) != digest_written({**ours, "apiVersion": "example.com/v2"})
+    ours = {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "Reviewer",
+        "metadata": {"name": "bob"},
+        "spec": {"usernames": ["bob"]},
+    }
+    assert digest_written(
+        {**ours, "apiVersion": f"kube-countersign.dev/{version}"}
+    ) == digest_written(ours)
+    assert digest_written({**ours, "apiVersion": "example.com/v1"}) != digest_written(
+        {**ours, "apiVersion": "example.com/v2"}
+    )

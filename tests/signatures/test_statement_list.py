@@ -9,7 +9,13 @@ import pytest
 
 from countersign.kube.document import parse
 from countersign.signatures.ssh_key import parse_public_key
-from countersign.signatures.ssh_signature import APPROVE, APPROVE_LIST, SignatureRefused, parse_signature, verify
+from countersign.signatures.ssh_signature import (
+    APPROVE,
+    APPROVE_LIST,
+    SignatureRefused,
+    parse_signature,
+    verify,
+)
 from countersign.signatures.statement_list import line_of, render_list
 
 VECTORS = Path(__file__).parent / "vectors"
@@ -17,8 +23,15 @@ SIGNED = VECTORS / "list.txt"
 
 
 def lines() -> list[str]:
-    vectors = [VECTORS / f"{name}.json" for name in ("request-delete-namespace", "request-delete-claim")]
-    return [line_of(parse(path.read_text())["names"][0], path.with_suffix(".statement.txt").read_bytes()) for path in vectors]
+    vectors = [
+        VECTORS / f"{name}.json" for name in ("request-delete-namespace", "request-delete-claim")
+    ]
+    return [
+        line_of(
+            parse(path.read_text())["names"][0], path.with_suffix(".statement.txt").read_bytes()
+        )
+        for path in vectors
+    ]
 
 
 def test_the_vector() -> None:
@@ -37,6 +50,8 @@ def test_the_vectors_signature() -> None:
         verify(signature, SIGNED.read_bytes(), APPROVE)
 
 
-@pytest.mark.parametrize("path", sorted(VECTORS.glob("*.statement.txt")), ids=lambda path: path.name)
+@pytest.mark.parametrize(
+    "path", sorted(VECTORS.glob("*.statement.txt")), ids=lambda path: path.name
+)
 def test_no_statement_begins_as_a_list(path: Path) -> None:
     assert path.read_text().partition("\n")[0] != SIGNED.read_text().partition("\n")[0]

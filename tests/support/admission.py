@@ -54,10 +54,18 @@ class Ask:
         request = {
             "operation": self.operation,
             "resource": {"group": self.group, "version": "v1", "resource": resource},
-            "userInfo": {"username": self.user, **({"groups": list(self.groups)} if self.groups else {})},
+            "userInfo": {
+                "username": self.user,
+                **({"groups": list(self.groups)} if self.groups else {}),
+            },
             "dryRun": self.dry_run,
         }
-        maybe = {"subResource": sub, "namespace": self.namespace, "name": self.name, "options": dict(self.options)}
+        maybe = {
+            "subResource": sub,
+            "namespace": self.namespace,
+            "name": self.name,
+            "options": dict(self.options),
+        }
         return {
             "request": request | {key: value for key, value in maybe.items() if value},
             "object": self.object,
@@ -73,12 +81,17 @@ class Ask:
 
         Those are (group, resource/subresource, verb); "?" as a verb: it cannot say.
         """
-        group, resource = question["group"], "/".join(question[part] for part in ("resource", "subresource") if part in question)
+        group, resource = (
+            question["group"],
+            "/".join(question[part] for part in ("resource", "subresource") if part in question),
+        )
         allowed = (group, resource, verb) in self.rights
         if self.rbac and not allowed:
             home, name = question["serviceAccount"].split("/")
             grants = self.rbac.grants([f"{SERVICE_ACCOUNT}{home}:{name}"], account_groups(home))
-            allowed = allows(grants, RbacRequest(verb, group, resource, question.get("namespace", "")))
+            allowed = allows(
+                grants, RbacRequest(verb, group, resource, question.get("namespace", ""))
+            )
         return {"allowed": allowed, "errored": (group, resource, "?") in self.rights}
 
     def labels(self) -> dict[str, str]:
@@ -115,8 +128,14 @@ def as_served(built: Iterable[Guard]) -> dict[str, Any]:
     empty.
     """
     [body] = [guard.body for guard in built if guard.kind == "ValidatingWebhookConfiguration"]
-    hooks = [{key: value for key, value in hook.items() if value or key != "matchConditions"} for hook in body["webhooks"]]
-    return {"metadata": {"name": "countersign", "ownerReferences": body["metadata"]["ownerReferences"]}, "webhooks": hooks}
+    hooks = [
+        {key: value for key, value in hook.items() if value or key != "matchConditions"}
+        for hook in body["webhooks"]
+    ]
+    return {
+        "metadata": {"name": "countersign", "ownerReferences": body["metadata"]["ownerReferences"]},
+        "webhooks": hooks,
+    }
 
 
 def refusals(built: Sequence[Guard], ask: Ask) -> list[str]:
@@ -128,7 +147,9 @@ def refusals(built: Sequence[Guard], ask: Ask) -> list[str]:
     if found or not isinstance(built, Built):
         return found
     sent = at_the_door(built, ask)
-    return [each for each in sent if each.startswith("ERROR")] or ([said] if sent and (said := built.answer(ask)) else [])
+    return [each for each in sent if each.startswith("ERROR")] or (
+        [said] if sent and (said := built.answer(ask)) else []
+    )
 
 
 def at_the_door(built: Sequence[Guard], ask: Ask) -> list[str]:
@@ -148,7 +169,13 @@ def _by_policies(built: Sequence[Guard], ask: Ask) -> list[str]:
             try:
                 if not evaluate_all(variables, validation["expression"], **scope):
                     told = validation.get("messageExpression")
-                    found.append(str(evaluate_all(variables, told, **scope) if told else validation["message"]))
+                    found.append(
+                        str(
+                            evaluate_all(variables, told, **scope)
+                            if told
+                            else validation["message"]
+                        )
+                    )
             except CelError as error:
                 if spec["failurePolicy"] == "Fail":
                     found.append(f"ERROR {guard.name}: {error}")
@@ -161,7 +188,9 @@ def annotations(built: Sequence[Guard], ask: Ask) -> dict[str, str]:
     for guard in built:
         if _concerns(built, guard, "ValidatingAdmissionPolicy", ask):
             for entry in guard.body["spec"].get("auditAnnotations", []):
-                if value := evaluate_all(guard.body["spec"].get("variables", []), entry["valueExpression"], **ask.scope()):
+                if value := evaluate_all(
+                    guard.body["spec"].get("variables", []), entry["valueExpression"], **ask.scope()
+                ):
                     found[entry["key"]] = value
     return found
 
@@ -171,7 +200,11 @@ def mutated(built: Sequence[Guard], ask: Ask) -> Ask:
     for guard in built:
         if _concerns(built, guard, "MutatingAdmissionPolicy", ask):
             for mutation in guard.body["spec"]["mutations"]:
-                for patch in evaluate_all(guard.body["spec"]["variables"], mutation["jsonPatch"]["expression"], **ask.scope()):
+                for patch in evaluate_all(
+                    guard.body["spec"]["variables"],
+                    mutation["jsonPatch"]["expression"],
+                    **ask.scope(),
+                ):
                     ask = replace(ask, object=_patched(ask.object, patch))
     return ask
 
@@ -179,7 +212,9 @@ def mutated(built: Sequence[Guard], ask: Ask) -> Ask:
 def _patched(document: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
     """RFC 6902, `add` and `remove` in objects."""
     made: dict[str, Any] = copy.deepcopy(document)
-    *path, last = [part.replace("~1", "/").replace("~0", "~") for part in patch["path"].split("/")[1:]]
+    *path, last = [
+        part.replace("~1", "/").replace("~0", "~") for part in patch["path"].split("/")[1:]
+    ]
     within = made
     for part in path:
         within = within[part]
@@ -195,20 +230,32 @@ def paid_for(built: Sequence[Guard], ask: Ask) -> list[str]:
     """The guards for which the API server converts the objects of a request, whoever asks:
     policies, and entries of the webhook configuration.
     """
-    policies = [guard.name for guard in built if "Policy" in guard.kind and "Binding" not in guard.kind and _matched(built, guard, ask)]
-    [hooks] = [guard.body["webhooks"] for guard in built if guard.kind == "ValidatingWebhookConfiguration"]
+    policies = [
+        guard.name
+        for guard in built
+        if "Policy" in guard.kind and "Binding" not in guard.kind and _matched(built, guard, ask)
+    ]
+    [hooks] = [
+        guard.body["webhooks"] for guard in built if guard.kind == "ValidatingWebhookConfiguration"
+    ]
     return [*policies, *(hook["name"] for hook in hooks if _is_sent(hook, ask))]
 
 
 def _is_sent(entry: Mapping[str, Any], ask: Ask) -> bool:
     """Whether a request is one of a webhook's, as far as its rules and selectors go."""
-    return _in_rules(entry["rules"], ask) and _selects(entry["namespaceSelector"], ask) and _bears(entry["objectSelector"], ask)
+    return (
+        _in_rules(entry["rules"], ask)
+        and _selects(entry["namespaceSelector"], ask)
+        and _bears(entry["objectSelector"], ask)
+    )
 
 
 def _matched(built: Iterable[Guard], guard: Guard, ask: Ask) -> bool:
     """By rules and selectors, of the policy and of a binding."""
     bindings = [
-        each.body["spec"] for each in built if each.kind == f"{guard.kind}Binding" and each.body["spec"]["policyName"] == guard.name
+        each.body["spec"]
+        for each in built
+        if each.kind == f"{guard.kind}Binding" and each.body["spec"]["policyName"] == guard.name
     ]
     assert bindings, f"{guard.name} is bound nowhere"
     return _in_frame(guard.body["spec"]["matchConstraints"], ask) and any(
@@ -218,9 +265,13 @@ def _matched(built: Iterable[Guard], guard: Guard, ask: Ask) -> bool:
 
 def _in_frame(frame: Mapping[str, Any], ask: Ask) -> bool:
     """No rules are all."""
-    if not _in_rules(frame.get("resourceRules", [_ALL]), ask) or _in_rules(frame.get("excludeResourceRules", []), ask):
+    if not _in_rules(frame.get("resourceRules", [_ALL]), ask) or _in_rules(
+        frame.get("excludeResourceRules", []), ask
+    ):
         return False
-    return _selects(frame.get("namespaceSelector", {}), ask) and _bears(frame.get("objectSelector", {}), ask)
+    return _selects(frame.get("namespaceSelector", {}), ask) and _bears(
+        frame.get("objectSelector", {}), ask
+    )
 
 
 def _bears(selector: Mapping[str, Any], ask: Ask) -> bool:
@@ -231,7 +282,12 @@ def _bears(selector: Mapping[str, Any], ask: Ask) -> bool:
     trees = [tree for tree in (ask.object, ask.old) if tree]
     wanted = selector.get("matchExpressions", [])
     return not wanted or any(
-        all(term["operator"] == "Exists" and term["key"] in tree.get("metadata", {}).get("labels", {}) for term in wanted) for tree in trees
+        all(
+            term["operator"] == "Exists"
+            and term["key"] in tree.get("metadata", {}).get("labels", {})
+            for term in wanted
+        )
+        for tree in trees
     )
 
 
@@ -263,7 +319,11 @@ def _conditions(conditions: Iterable[Mapping[str, str]], scope: Mapping[str, Any
 
 def _in_rules(rules: Iterable[Mapping[str, Any]], ask: Ask) -> bool:
     # A Namespace counts as an object of the cluster (rules.go).
-    scope = "Namespaced" if ask.namespace and ask.resource.partition("/")[0] != "namespaces" else "Cluster"
+    scope = (
+        "Namespaced"
+        if ask.namespace and ask.resource.partition("/")[0] != "namespaces"
+        else "Cluster"
+    )
     return any(
         rule["scope"] in ("*", scope)
         and ask.name in rule.get("resourceNames", [ask.name])
@@ -294,6 +354,7 @@ def _selects(selector: Mapping[str, Any], ask: Ask) -> bool:
         return True
     wanted = selector.get("matchLabels", {})
     return all(labels.get(key) == value for key, value in wanted.items()) and all(
-        (labels.get(requirement["key"]) in requirement["values"]) is {"In": True, "NotIn": False}[requirement["operator"]]
+        (labels.get(requirement["key"]) in requirement["values"])
+        is {"In": True, "NotIn": False}[requirement["operator"]]
         for requirement in selector.get("matchExpressions", [])
     )

@@ -53,7 +53,13 @@ def dearmor(armored: str) -> bytes:
 def signed_data(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> bytes:
     """What a key signs (PROTOCOL.sshsig, section 3)."""
     digest = hashlib.new(hash_algorithm, message).digest()
-    return b"SSHSIG" + ssh_string(namespace) + ssh_string(b"") + ssh_string(hash_algorithm) + ssh_string(digest)
+    return (
+        b"SSHSIG"
+        + ssh_string(namespace)
+        + ssh_string(b"")
+        + ssh_string(hash_algorithm)
+        + ssh_string(digest)
+    )
 
 
 @dataclass(frozen=True)
@@ -74,7 +80,12 @@ class Sshsig:
 
     def blob(self) -> bytes:
         fields = (self.key, self.namespace, self.reserved, self.hash_algorithm, self.inner)
-        return self.magic + struct.pack(">I", self.version) + b"".join(map(ssh_string, fields)) + self.tail
+        return (
+            self.magic
+            + struct.pack(">I", self.version)
+            + b"".join(map(ssh_string, fields))
+            + self.tail
+        )
 
     def armored(self) -> str:
         return armor(self.blob())
@@ -103,18 +114,28 @@ class SoftwareAuthenticator:
     application: str = "ssh:"
     counter: int = 0
     _ed25519: Ed25519PrivateKey = field(default_factory=Ed25519PrivateKey.generate, repr=False)
-    _ecdsa: ec.EllipticCurvePrivateKey = field(default_factory=lambda: ec.generate_private_key(ec.SECP256R1()), repr=False)
+    _ecdsa: ec.EllipticCurvePrivateKey = field(
+        default_factory=lambda: ec.generate_private_key(ec.SECP256R1()), repr=False
+    )
 
     @property
     def type(self) -> str:
-        return "sk-ssh-ed25519@openssh.com" if self.kind == "ed25519" else "sk-ecdsa-sha2-nistp256@openssh.com"
+        return (
+            "sk-ssh-ed25519@openssh.com"
+            if self.kind == "ed25519"
+            else "sk-ecdsa-sha2-nistp256@openssh.com"
+        )
 
     @property
     def blob(self) -> bytes:
         if self.kind == "ed25519":
-            point = ssh_string(self._ed25519.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw))
+            point = ssh_string(
+                self._ed25519.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+            )
         else:
-            encoded = self._ecdsa.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+            encoded = self._ecdsa.public_key().public_bytes(
+                Encoding.X962, PublicFormat.UncompressedPoint
+            )
             point = ssh_string("nistp256") + ssh_string(encoded)
         return ssh_string(self.type) + point + ssh_string(self.application)
 
@@ -123,17 +144,33 @@ class SoftwareAuthenticator:
         """The line of its .pub file."""
         return f"{public_line(self.blob)} {self.kind}-sk of the tests\n"
 
-    def sign(self, message: bytes, namespace: str, hash_algorithm: str = "sha512", *, flags: int = USER_PRESENT) -> str:
+    def sign(
+        self,
+        message: bytes,
+        namespace: str,
+        hash_algorithm: str = "sha512",
+        *,
+        flags: int = USER_PRESENT,
+    ) -> str:
         """The armored SSHSIG; `flags` is what the authenticator says happened (bit 0: somebody
         touched it). Counts up.
         """
         self.counter += 1
         answer = struct.pack(">BI", flags, self.counter)
-        inner = ssh_string(self.type) + ssh_string(self._raw(signed_data(message, namespace, hash_algorithm), answer)) + answer
+        inner = (
+            ssh_string(self.type)
+            + ssh_string(self._raw(signed_data(message, namespace, hash_algorithm), answer))
+            + answer
+        )
         return Sshsig(self.blob, inner, namespace, hash_algorithm).armored()
 
     def answer(
-        self, challenge: bytes, *, flags: int = USER_PRESENT | USER_VERIFIED, origin: str = "", more: str = ""
+        self,
+        challenge: bytes,
+        *,
+        flags: int = USER_PRESENT | USER_VERIFIED,
+        origin: str = "",
+        more: str = "",
     ) -> tuple[bytes, bytes, bytes]:
         """As a browser returns it for a passkey: clientDataJSON, authenticatorData, the signature
         in DER. `more`: further members of the JSON.
@@ -141,20 +178,40 @@ class SoftwareAuthenticator:
         self.counter += 1
         asked = urlsafe_b64encode(challenge).decode().rstrip("=")
         origin = origin or f"https://{self.application}"
-        document = f'{{"type":"webauthn.get","challenge":"{asked}","origin":"{origin}"{more}}}'.encode()
-        data = hashlib.sha256(self.application.encode()).digest() + struct.pack(">BI", flags, self.counter)
-        return document, data, self._ecdsa.sign(data + hashlib.sha256(document).digest(), ec.ECDSA(hashes.SHA256()))
+        document = (
+            f'{{"type":"webauthn.get","challenge":"{asked}","origin":"{origin}"{more}}}'.encode()
+        )
+        data = hashlib.sha256(self.application.encode()).digest() + struct.pack(
+            ">BI", flags, self.counter
+        )
+        return (
+            document,
+            data,
+            self._ecdsa.sign(data + hashlib.sha256(document).digest(), ec.ECDSA(hashes.SHA256())),
+        )
 
-    def sign_in_browser(self, message: bytes, namespace: str, *, extensions: bytes = b"", **asked: Any) -> str:
+    def sign_in_browser(
+        self, message: bytes, namespace: str, *, extensions: bytes = b"", **asked: Any
+    ) -> str:
         """The SSHSIG that a page makes of that answer."""
         document, data, signature = self.answer(signed_data(message, namespace), **asked)
         r, s = decode_dss_signature(signature)
         value = ssh_string(ssh_mpint(r) + ssh_mpint(s)) + data[32:]
-        said = map(ssh_string, (asked.get("origin") or f"https://{self.application}", document, extensions))
-        return Sshsig(self.blob, ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + value + b"".join(said), namespace).armored()
+        said = map(
+            ssh_string, (asked.get("origin") or f"https://{self.application}", document, extensions)
+        )
+        return Sshsig(
+            self.blob,
+            ssh_string("webauthn-sk-ecdsa-sha2-nistp256@openssh.com") + value + b"".join(said),
+            namespace,
+        ).armored()
 
     def _raw(self, data: bytes, answer: bytes) -> bytes:
-        signed = hashlib.sha256(self.application.encode()).digest() + answer + hashlib.sha256(data).digest()
+        signed = (
+            hashlib.sha256(self.application.encode()).digest()
+            + answer
+            + hashlib.sha256(data).digest()
+        )
         if self.kind == "ed25519":
             return self._ed25519.sign(signed)
         r, s = decode_dss_signature(self._ecdsa.sign(signed, ec.ECDSA(hashes.SHA256())))

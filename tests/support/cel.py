@@ -28,18 +28,24 @@ def evaluate(expression: str, *, check: Callable[..., Any] = dict, **variables: 
     Raises CelError, and another error for what does not compile.
     """
     functions = [cel.Function("check", [_MAP, _STRING], is_member=True, impl=check)]
-    result = _compiled(expression, tuple(sorted(variables))).eval(data=variables, functions=functions)
+    result = _compiled(expression, tuple(sorted(variables))).eval(
+        data=variables, functions=functions
+    )
     if result.type() == cel.Type.ERROR:
         raise CelError(result.plain_value())
     return result.plain_value()
 
 
-def evaluate_all(definitions: Iterable[Mapping[str, str]], expression: str, **variables: Any) -> Any:
+def evaluate_all(
+    definitions: Iterable[Mapping[str, str]], expression: str, **variables: Any
+) -> Any:
     """With a policy's `variables`. One that errs is missing, so that what uses it errs too."""
     values: dict[str, Any] = {}
     for definition in definitions:
         try:
-            values[definition["name"]] = evaluate(definition["expression"], variables=values, **variables)
+            values[definition["name"]] = evaluate(
+                definition["expression"], variables=values, **variables
+            )
         except CelError:
             continue
     return evaluate(expression, variables=values, **variables)
@@ -48,13 +54,21 @@ def evaluate_all(definitions: Iterable[Mapping[str, str]], expression: str, **va
 @lru_cache(maxsize=4096)
 def _compiled(expression: str, variables: tuple[str, ...]) -> cel.Expression:
     if "JSONPatch{" in expression:  # a message of Kubernetes: a map holds the same
-        expression = expression.replace("JSONPatch{op:", "{'op':").replace(", path:", ", 'path':").replace(", value:", ", 'value':")
+        expression = (
+            expression.replace("JSONPatch{op:", "{'op':")
+            .replace(", path:", ", 'path':")
+            .replace(", value:", ", 'value':")
+        )
     return _environment(variables).compile(expression)
 
 
 @lru_cache
 def _environment(variables: tuple[str, ...]) -> cel.Env:
-    return cel.NewEnv(variables=dict.fromkeys(variables, cel.Type.DYN), functions=_FUNCTIONS, extensions=[ExtOptional(), ExtStrings()])
+    return cel.NewEnv(
+        variables=dict.fromkeys(variables, cel.Type.DYN),
+        functions=_FUNCTIONS,
+        extensions=[ExtOptional(), ExtStrings()],
+    )
 
 
 def _asking(word: str, values: int = 1) -> cel.FunctionDecl:
@@ -63,11 +77,20 @@ def _asking(word: str, values: int = 1) -> cel.FunctionDecl:
     def impl(question: Mapping[str, str], *given: str) -> Mapping[str, str]:
         return {**question, word: "/".join(given)}
 
-    return cel.FunctionDecl(word, [cel.Overload(word, _MAP, [_MAP, *[_STRING] * values], is_member=True, impl=impl)])
+    return cel.FunctionDecl(
+        word, [cel.Overload(word, _MAP, [_MAP, *[_STRING] * values], is_member=True, impl=impl)]
+    )
 
 
 def _answered(word: str) -> cel.FunctionDecl:
-    return cel.FunctionDecl(word, [cel.Overload(word, cel.Type.BOOL, [_MAP], is_member=True, impl=lambda answer: answer[word])])
+    return cel.FunctionDecl(
+        word,
+        [
+            cel.Overload(
+                word, cel.Type.BOOL, [_MAP], is_member=True, impl=lambda answer: answer[word]
+            )
+        ],
+    )
 
 
 def _escaped(key: str) -> str:
@@ -79,10 +102,14 @@ def _found(text: str, pattern: str) -> str:
 
 
 _FUNCTIONS: Final = (
-    cel.FunctionDecl("find", [cel.Overload("find", _STRING, [_STRING, _STRING], is_member=True, impl=_found)]),
+    cel.FunctionDecl(
+        "find", [cel.Overload("find", _STRING, [_STRING, _STRING], is_member=True, impl=_found)]
+    ),
     *map(_asking, ("group", "resource", "subresource", "name", "namespace")),
     _asking("serviceAccount", 2),
     *map(_answered, ("allowed", "errored")),
     cel.FunctionDecl("check", [cel.Overload("check", _MAP, [_MAP, _STRING], is_member=True)]),
-    cel.FunctionDecl("jsonpatch.escapeKey", [cel.Overload("escapeKey", _STRING, [_STRING], impl=_escaped)]),
+    cel.FunctionDecl(
+        "jsonpatch.escapeKey", [cel.Overload("escapeKey", _STRING, [_STRING], impl=_escaped)]
+    ),
 )

@@ -16,18 +16,40 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from countersign.resources.cloud import CloudAccount
 
 ROLE, AUDIENCE, SECRET = "arn:aws:iam::111122223333:role/deployer", "sts.amazonaws.com", "hunter2"
-ENTRY = {"namespace": "payments", "name": "deployer", "role": ROLE, "audience": AUDIENCE, "session": "1h"}
-PROJECTED = [{"name": "aws", "projected": {"sources": [{"serviceAccountToken": {"audience": AUDIENCE, "path": "token"}}]}}]
+ENTRY = {
+    "namespace": "payments",
+    "name": "deployer",
+    "role": ROLE,
+    "audience": AUDIENCE,
+    "session": "1h",
+}
+PROJECTED = [
+    {
+        "name": "aws",
+        "projected": {
+            "sources": [{"serviceAccountToken": {"audience": AUDIENCE, "path": "token"}}]
+        },
+    }
+]
 DEPLOYER = CloudAccount("payments", "deployer", ROLE, AUDIENCE, timedelta(hours=1))
 
 
 def saved_plan(steps, secret=SECRET):
     """As `terraform show -json` prints it. `steps`: the actions for each address."""
     changes = [
-        {"address": address, "type": address.split(".")[0], "change": {"actions": actions.split(), "before": {"password": secret}}}
+        {
+            "address": address,
+            "type": address.split(".")[0],
+            "change": {"actions": actions.split(), "before": {"password": secret}},
+        }
         for address, actions in steps.items()
     ]
-    return {"format_version": "1.2", "variables": {"password": {"value": secret}}, "planned_values": {}, "resource_changes": changes}
+    return {
+        "format_version": "1.2",
+        "variables": {"password": {"value": secret}},
+        "planned_values": {},
+        "resource_changes": changes,
+    }
 
 
 def terraform(folder):
@@ -62,8 +84,12 @@ class TokenService:
         claims = json.loads(_decoded(body))
         try:
             key = {each["kid"]: each for each in self.keys}[json.loads(_decoded(head))["kid"]]
-            public = rsa.RSAPublicNumbers(*(int.from_bytes(_decoded(key[part])) for part in "en")).public_key()
-            public.verify(_decoded(signature), f"{head}.{body}".encode(), padding.PKCS1v15(), hashes.SHA256())
+            public = rsa.RSAPublicNumbers(
+                *(int.from_bytes(_decoded(key[part])) for part in "en")
+            ).public_key()
+            public.verify(
+                _decoded(signature), f"{head}.{body}".encode(), padding.PKCS1v15(), hashes.SHA256()
+            )
         except (KeyError, InvalidSignature):
             return "InvalidIdentityToken"
         if claims["iss"] != self.issuer or claims["aud"] != [AUDIENCE]:
@@ -75,8 +101,13 @@ class TokenService:
     def answer(self, asked):
         seconds, role = int(asked.get("DurationSeconds", 3600)), asked["RoleArn"]
         home = 'xmlns="https://sts.amazonaws.com/doc/2011-06-15/"'
-        if code := self.fault(asked["WebIdentityToken"], role) or ("" if 900 <= seconds <= self.longest else "ValidationError"):
-            return 400, f"<ErrorResponse {home}><Error><Code>{code}</Code><Message>refused</Message></Error></ErrorResponse>"
+        if code := self.fault(asked["WebIdentityToken"], role) or (
+            "" if 900 <= seconds <= self.longest else "ValidationError"
+        ):
+            return (
+                400,
+                f"<ErrorResponse {home}><Error><Code>{code}</Code><Message>refused</Message></Error></ErrorResponse>",
+            )
         arn = f"{role.replace(':iam:', ':sts:').replace(':role/', ':assumed-role/')}/{asked['RoleSessionName']}"
         return 200, (
             f"<AssumeRoleWithWebIdentityResponse {home}><AssumeRoleWithWebIdentityResult><AssumedRoleUser><Arn>{arn}</Arn></AssumedRoleUser>"
@@ -92,7 +123,9 @@ class TokenService:
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self):
-                code, body = service.answer(dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode())))
+                code, body = service.answer(
+                    dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+                )
                 self.send_response_only(code)
                 self.end_headers()
                 self.wfile.write(body.encode())

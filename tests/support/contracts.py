@@ -31,7 +31,14 @@ T = TypeVar("T")
 class Site:
     """The real adapters over an `Api`, and a hand that changes the world behind it."""
 
-    def __init__(self, api: KubernetesApi, *, world: World, stale_after: float = 30.0, name: str = "prod-eu-1") -> None:
+    def __init__(
+        self,
+        api: KubernetesApi,
+        *,
+        world: World,
+        stale_after: float = 30.0,
+        name: str = "prod-eu-1",
+    ) -> None:
         self.world = world
         self.watches = Informer(api, SystemClock(), stale_after=stale_after)
         self.state = WatchedState(self.watches, ClusterStore(name))
@@ -41,7 +48,9 @@ class Site:
     async def make(self, plural: str, name: str, *, namespace: str = "", **parts: Any) -> None:
         self.world.create(plural, name, namespace=namespace, **parts)
 
-    async def change(self, plural: str, name: str, change: Changing, *, namespace: str = "") -> None:
+    async def change(
+        self, plural: str, name: str, change: Changing, *, namespace: str = ""
+    ) -> None:
         self.world.update(plural, name, change, namespace=namespace)
 
     async def remove(self, plural: str, name: str, *, namespace: str = "") -> None:
@@ -49,7 +58,12 @@ class Site:
 
     async def sign(self, request: str) -> None:
         """Have an Approval of that change request stored."""
-        spec = {"changeRequest": request, "reviewer": "bob", "decision": "Approve", "signature": "any"}
+        spec = {
+            "changeRequest": request,
+            "reviewer": "bob",
+            "decision": "Approve",
+            "signature": "any",
+        }
         await self.make("approvals", f"{request}-{secrets.token_hex(3)}"[-253:], spec=spec)
 
     async def seen(self, holds: Callable[[Snapshot], bool]) -> Snapshot:
@@ -69,8 +83,14 @@ class Site:
             await asyncio.gather(following, return_exceptions=True)
 
 
-ENVIRONMENT: Mapping[str, Any] = {"protectFrom": "Agents", "namespaces": {"selector": {"matchLabels": {"contract": "none"}}}}
-IDENTITY: Mapping[str, Any] = {"sponsors": ["alice"], "subjects": [{"kind": "User", "name": "contract-agent"}]}
+ENVIRONMENT: Mapping[str, Any] = {
+    "protectFrom": "Agents",
+    "namespaces": {"selector": {"matchLabels": {"contract": "none"}}},
+}
+IDENTITY: Mapping[str, Any] = {
+    "sponsors": ["alice"],
+    "subjects": [{"kind": "User", "name": "contract-agent"}],
+}
 
 
 def unique(word: str) -> str:
@@ -104,7 +124,11 @@ def same(found: ChangeRequest | None, written: ChangeRequest) -> bool:
     """But for what the API server adds, and the operator: once signed, a request whose target is
     gone counts as executed.
     """
-    return found is not None and replace(found, meta=written.meta, executed=False, expired_as="", expired_at=None) == written
+    return (
+        found is not None
+        and replace(found, meta=written.meta, executed=False, expired_as="", expired_at=None)
+        == written
+    )
 
 
 class Ports:
@@ -124,7 +148,9 @@ class Ports:
     async def test_the_first_of_two_contents_stays(self, site: Site) -> None:
         request = await new_request(site)
         other = replace(request, round=7)
-        assert await site.requests.create(replace(other, statement=render(other)), timeout=5) is False
+        assert (
+            await site.requests.create(replace(other, statement=render(other)), timeout=5) is False
+        )
         assert same(await site.requests.get(request.meta.name, timeout=5), request)
 
     async def test_a_request_that_is_not_there(self, site: Site) -> None:
@@ -137,9 +163,14 @@ class Ports:
         await site.make("protectedenvironments", name, spec=ENVIRONMENT)
         snapshot = await site.seen(lambda seen: name in seen.environments)
         assert snapshot.environments[name].approvals.required == 1
-        await site.change("protectedenvironments", name, lambda doc: doc["spec"].update(approvals={"required": 2}))
+        await site.change(
+            "protectedenvironments", name, lambda doc: doc["spec"].update(approvals={"required": 2})
+        )
         changed = await site.seen(lambda seen: seen.environments[name].approvals.required == 2)
-        assert changed.environments[name].meta.generation > snapshot.environments[name].meta.generation - 1
+        assert (
+            changed.environments[name].meta.generation
+            > snapshot.environments[name].meta.generation - 1
+        )
         await site.remove("protectedenvironments", name)
         await site.seen(lambda seen: name not in seen.environments)
 
@@ -155,14 +186,25 @@ class Ports:
 
     async def test_namespaces_with_the_labels_that_environments_select_by(self, site: Site) -> None:
         name, key = unique("contract"), unique("team")
-        await site.make("namespaces", name, labels={key: "a", "other": "x"}, annotations={"other": "x"})
+        await site.make(
+            "namespaces", name, labels={key: "a", "other": "x"}, annotations={"other": "x"}
+        )
         await site.seen(lambda seen: name in seen.namespaces)
-        await site.make("protectedenvironments", name, spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {key: "a"}}}})
+        await site.make(
+            "protectedenvironments",
+            name,
+            spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {key: "a"}}}},
+        )
         await site.seen(lambda seen: seen.namespaces[name].labels.get(key) == "a")
-        await site.change("namespaces", name, lambda doc: doc["metadata"]["labels"].update({key: "b"}))
+        await site.change(
+            "namespaces", name, lambda doc: doc["metadata"]["labels"].update({key: "b"})
+        )
         snapshot = await site.seen(lambda seen: seen.namespaces[name].labels.get(key) == "b")
         assert snapshot.namespaces[name].meta.uid
-        assert "other" not in {**snapshot.namespaces[name].labels, **snapshot.namespaces[name].annotations}
+        assert "other" not in {
+            **snapshot.namespaces[name].labels,
+            **snapshot.namespaces[name].annotations,
+        }
         await site.remove("protectedenvironments", name)
         await site.remove("namespaces", name)
 
@@ -173,9 +215,16 @@ class Ports:
         assert await site.requests.create(second, timeout=5)
         await site.sign(second.meta.name)
         act = act_of(first)
-        snapshot = await site.seen(lambda seen: len(seen.rounds.get(act, ())) == 2 and len(seen.approvals.get(second.meta.name, ())) == 1)
+        snapshot = await site.seen(
+            lambda seen: (
+                len(seen.rounds.get(act, ())) == 2
+                and len(seen.approvals.get(second.meta.name, ())) == 1
+            )
+        )
         assert {each.round for each in snapshot.rounds[act]} == {1, 2}
-        assert same(replace(snapshot.requests[second.meta.name], statement=second.statement), second)
+        assert same(
+            replace(snapshot.requests[second.meta.name], statement=second.statement), second
+        )
         assert tuple(snapshot.approvals.get(first.meta.name, ())) == ()
 
     # ── LiveLook ──
@@ -201,8 +250,12 @@ class Ports:
         name = unique("contract")
         await site.make("protectedenvironments", name, spec=ENVIRONMENT)
         assert name in (await site.live.look(Question(), timeout=5)).snapshot.environments
-        await site.change("protectedenvironments", name, lambda doc: doc["spec"].update(approvals={"required": 2}))
-        assert (await site.live.look(Question(), timeout=5)).snapshot.environments[name].approvals.required == 2
+        await site.change(
+            "protectedenvironments", name, lambda doc: doc["spec"].update(approvals={"required": 2})
+        )
+        assert (await site.live.look(Question(), timeout=5)).snapshot.environments[
+            name
+        ].approvals.required == 2
         await site.remove("protectedenvironments", name)
         assert name not in (await site.live.look(Question(), timeout=5)).snapshot.environments
 
@@ -226,13 +279,29 @@ class Ports:
         assert await site.live.losses(target, timeout=5) == Losses(0, 0)
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
         await site.make("persistentvolumeclaims", "data", namespace=space, spec=claim)
-        await site.make("services", "lb", namespace=space, spec={"type": "LoadBalancer", "ports": [{"port": 80}]})
+        await site.make(
+            "services",
+            "lb",
+            namespace=space,
+            spec={"type": "LoadBalancer", "ports": [{"port": 80}]},
+        )
         for name in ("inner", "other"):
-            await site.make("services", name, namespace=space, spec={"type": "ClusterIP", "ports": [{"port": 80}]})
+            await site.make(
+                "services",
+                name,
+                namespace=space,
+                spec={"type": "ClusterIP", "ports": [{"port": 80}]},
+            )
         await shown(lambda: site.live.losses(target, timeout=5), Losses(1, 1))
-        assert (await site.live.look(Question(namespace=space, losses=(target,)), timeout=5)).losses == {target: Losses(1, 1)}
-        assert await site.live.losses(Target("", "v1", "persistentvolumes", "any"), timeout=5) == Losses(volumes=1)
-        assert await site.live.losses(Target("x.io", "v1", "things", "any", space), timeout=5) == Losses(volumes=0)
+        assert (
+            await site.live.look(Question(namespace=space, losses=(target,)), timeout=5)
+        ).losses == {target: Losses(1, 1)}
+        assert await site.live.losses(
+            Target("", "v1", "persistentvolumes", "any"), timeout=5
+        ) == Losses(volumes=1)
+        assert await site.live.losses(
+            Target("x.io", "v1", "things", "any", space), timeout=5
+        ) == Losses(volumes=0)
         await site.remove("namespaces", space)
 
     async def test_claims_are_named(self, site: Site) -> None:
@@ -251,6 +320,14 @@ class Ports:
         found = await site.live.target(Target("", "v1", "namespaces", space), timeout=5)
         assert found is not None
         assert found["metadata"]["name"] == space
-        assert await site.live.target(Target("", "v1", "persistentvolumeclaims", "none", space), timeout=5) is None
-        assert await site.live.target(Target("", "v1", "namespaces", f"{space}/status"), timeout=5) is None
+        assert (
+            await site.live.target(
+                Target("", "v1", "persistentvolumeclaims", "none", space), timeout=5
+            )
+            is None
+        )
+        assert (
+            await site.live.target(Target("", "v1", "namespaces", f"{space}/status"), timeout=5)
+            is None
+        )
         await site.remove("namespaces", space)

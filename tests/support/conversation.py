@@ -47,7 +47,12 @@ def converse(command, answers, *, folder, env, timeout=60):
     # Whoever starts the tests in the background or by nohup ignores some signals, and all that they
     # start would, too.
     program = ["env", "--default-signal=INT,HUP", "setsid", "--ctty", *command]
-    with subprocess.Popen(program, stdin=its, stdout=its, stderr=its, cwd=folder, env=dict(env)) as process, _ended_if_it_hangs(process):
+    with (
+        subprocess.Popen(
+            program, stdin=its, stdout=its, stderr=its, cwd=folder, env=dict(env)
+        ) as process,
+        _ended_if_it_hangs(process),
+    ):
         os.close(its)
         read = 0
         while True:
@@ -58,7 +63,9 @@ def converse(command, answers, *, folder, env, timeout=60):
                     os.write(ours, answer.encode() if answer == CTRL_C else b"")
                     continue
                 os.close(ours)
-                raise TimeoutError(f"after {timeout} s {left or 'its end'} was awaited:\n{shown.decode(errors='replace')}")
+                raise TimeoutError(
+                    f"after {timeout} s {left or 'its end'} was awaited:\n{shown.decode(errors='replace')}"
+                )
             try:
                 shown += os.read(ours, 65_536)
             except OSError:  # Linux says so where the other side of a terminal is closed

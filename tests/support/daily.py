@@ -47,7 +47,14 @@ GROUPS: Final = {
     RBAC: "Role ClusterRole RoleBinding ClusterRoleBinding",
 }
 OF_THE_CLUSTER: Final = frozenset(
-    ["PersistentVolume", "Namespace", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition", "CertificateSigningRequest"]
+    [
+        "PersistentVolume",
+        "Namespace",
+        "ClusterRole",
+        "ClusterRoleBinding",
+        "CustomResourceDefinition",
+        "CertificateSigningRequest",
+    ]
 )
 PLURALS: Final = {"Ingress": "ingresses", "NetworkPolicy": "networkpolicies"}
 
@@ -56,8 +63,24 @@ def create(kind, name="app", within="shop", *, group="", notes=None, refused=Fal
     """`group` is for kinds of others, `notes` are annotations."""
     found = group or next((each for each, kinds in GROUPS.items() if kind in kinds.split()), "")
     home = "" if kind in OF_THE_CLUSTER else within
-    tree = {"metadata": {"name": name, **({"namespace": home} if home else {}), "annotations": notes or {}}, **body}
-    return Step(KIRO, "CREATE", PLURALS.get(kind, f"{kind.lower()}s"), tree, group=found, namespace=home, name=name, refused=refused)
+    tree = {
+        "metadata": {
+            "name": name,
+            **({"namespace": home} if home else {}),
+            "annotations": notes or {},
+        },
+        **body,
+    }
+    return Step(
+        KIRO,
+        "CREATE",
+        PLURALS.get(kind, f"{kind.lower()}s"),
+        tree,
+        group=found,
+        namespace=home,
+        name=name,
+        refused=refused,
+    )
 
 
 def change(made: Step, *, refused: bool = False, **spec: Any) -> Step:
@@ -74,11 +97,23 @@ def pod(account: str = "default", image: str = "app:1", **more: Any) -> dict[str
     return {"serviceAccountName": account, "containers": [{"name": "main", "image": image}], **more}
 
 
-def runs(kind: str, account: str = "default", name: str = "app", within: str = "shop", *, refused: bool = False, **more: Any) -> Step:
+def runs(
+    kind: str,
+    account: str = "default",
+    name: str = "app",
+    within: str = "shop",
+    *,
+    refused: bool = False,
+    **more: Any,
+) -> Step:
     """A Deployment or its like."""
     template = {"template": {"spec": pod(account, **more)}}
     spec = (
-        {"jobTemplate": {"spec": template}} if kind == "CronJob" else pod(account, **more) if kind == "Pod" else {"replicas": 2, **template}
+        {"jobTemplate": {"spec": template}}
+        if kind == "CronJob"
+        else pod(account, **more)
+        if kind == "Pod"
+        else {"replicas": 2, **template}
     )
     return create(kind, name, within, refused=refused, spec=spec)
 
@@ -89,10 +124,20 @@ def may(verbs: str, resources: str, group: str = "") -> dict[str, Any]:
 
 def role(*rules: Json, name: str = "app", within: str = "shop", refused: bool = False) -> Step:
     """`within` "": a ClusterRole."""
-    return create("Role" if within else "ClusterRole", name, within, refused=refused, rules=list(rules))
+    return create(
+        "Role" if within else "ClusterRole", name, within, refused=refused, rules=list(rules)
+    )
 
 
-def bind(kind: str, name: str = "app", within: str = "shop", *, to: str = "app", home: str = "", refused: bool = False) -> Step:
+def bind(
+    kind: str,
+    name: str = "app",
+    within: str = "shop",
+    *,
+    to: str = "app",
+    home: str = "",
+    refused: bool = False,
+) -> Step:
     """`within` "": in the whole cluster. `to` is an account of `home`, or of `within`."""
     subject = {"kind": "ServiceAccount", "name": to, "namespace": home or within}
     ref = {"apiGroup": RBAC, "kind": kind, "name": name}
@@ -108,14 +153,27 @@ ALL: Final = "get list watch create update patch delete"
 
 SETTING: Final = (
     role(may("*", "*", "*"), name="cluster-admin", within=""),
-    role(may(ALL, "pods pods/exec secrets configmaps persistentvolumeclaims"), may(ALL, "deployments", "apps"), name="edit", within=""),
+    role(
+        may(ALL, "pods pods/exec secrets configmaps persistentvolumeclaims"),
+        may(ALL, "deployments", "apps"),
+        name="edit",
+        within="",
+    ),
     role(may(READS, "pods configmaps services"), name="view", within=""),
     bind("ClusterRole", "cluster-admin", "", to="argocd-application-controller", home="argocd"),
-    role(may(ALL, "secrets configmaps services"), may("*", "statefulsets", "apps"), name="prometheus-operator", within=""),
+    role(
+        may(ALL, "secrets configmaps services"),
+        may("*", "statefulsets", "apps"),
+        name="prometheus-operator",
+        within="",
+    ),
     bind("ClusterRole", "prometheus-operator", "", to="prometheus-operator", home="monitoring"),
     bind("ClusterRole", "edit", "shop", to="deployer"),
 )
-APP, ARGO = runs("Deployment", "app"), runs("Deployment", "argocd-application-controller", "argocd", "argocd")
+APP, ARGO = (
+    runs("Deployment", "app"),
+    runs("Deployment", "argocd-application-controller", "argocd", "argocd"),
+)
 
 # --- the jobs -------------------------------------------------------------------------------------
 
@@ -141,11 +199,23 @@ JOBS: Final = (
         (
             change(APP, template={"spec": pod("app", "app:2")}),
             change(APP, replicas=5),
-            change(APP, template={"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}, "spec": pod("app")}),
+            change(
+                APP,
+                template={
+                    "metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}},
+                    "spec": pod("app"),
+                },
+            ),
         ),
     ),
-    Job("Install a database as a StatefulSet with claims", (ACCOUNT, runs("StatefulSet", "app"), create("PersistentVolumeClaim", spec={}))),
-    Job("Migrate a database by a Job; run a CronJob at once", (runs("Job"), runs("CronJob"), runs("Job", name="at-once"))),
+    Job(
+        "Install a database as a StatefulSet with claims",
+        (ACCOUNT, runs("StatefulSet", "app"), create("PersistentVolumeClaim", spec={})),
+    ),
+    Job(
+        "Migrate a database by a Job; run a CronJob at once",
+        (runs("Job"), runs("CronJob"), runs("Job", name="at-once")),
+    ),
     Job(
         "Run a throwaway pod, also where a service mesh adds its own container",
         (
@@ -153,29 +223,49 @@ JOBS: Final = (
             runs(
                 "Pod",
                 name="meshed",
-                initContainers=[{"name": "istio-init", "securityContext": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}}}],
+                initContainers=[
+                    {
+                        "name": "istio-init",
+                        "securityContext": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
+                    }
+                ],
             ),
         ),
     ),
-    Job("Debug a pod by exec and attach", (connect("pods/exec", "app-1"), connect("pods/attach", "app-1"))),
+    Job(
+        "Debug a pod by exec and attach",
+        (connect("pods/exec", "app-1"), connect("pods/attach", "app-1")),
+    ),
     Job(
         "Debug a pod by an ephemeral container (kubectl debug)",
         (
             replace(
-                change(runs("Pod"), ephemeralContainers=[{"name": "d", "securityContext": {"capabilities": {"add": ["SYS_PTRACE"]}}}]),
+                change(
+                    runs("Pod"),
+                    ephemeralContainers=[
+                        {"name": "d", "securityContext": {"capabilities": {"add": ["SYS_PTRACE"]}}}
+                    ],
+                ),
                 resource="pods/ephemeralcontainers",
             ),
         ),
     ),
     Job(
         "Reach a pod by port-forward, Grafana too",
-        (connect("pods/portforward", "app-1"), connect("pods/portforward", "grafana", "monitoring")),
+        (
+            connect("pods/portforward", "app-1"),
+            connect("pods/portforward", "grafana", "monitoring"),
+        ),
     ),
     Job(
         "Install a GitLab runner, with its own Role for pods, exec and Secrets",
         (
             create("ServiceAccount", "runner", "ci"),
-            role(may(ALL, "pods pods/exec pods/attach secrets configmaps"), name="runner", within="ci"),
+            role(
+                may(ALL, "pods pods/exec pods/attach secrets configmaps"),
+                name="runner",
+                within="ci",
+            ),
             bind("Role", "runner", "ci", to="runner"),
             runs("Deployment", "runner", within="ci"),
         ),
@@ -184,7 +274,11 @@ JOBS: Final = (
         "Install Vault or Patroni, whose pods label themselves",
         (
             create("ServiceAccount", "vault", "vault"),
-            role(may("get list watch update patch", "pods configmaps endpoints"), name="vault", within="vault"),
+            role(
+                may("get list watch update patch", "pods configmaps endpoints"),
+                name="vault",
+                within="vault",
+            ),
             bind("Role", "vault", "vault", to="vault"),
             runs("StatefulSet", "vault", within="vault"),
         ),
@@ -193,7 +287,12 @@ JOBS: Final = (
         "Install Jenkins, whose agents delete claims by its chart's Role",
         (
             create("ServiceAccount", "jenkins", "ci"),
-            role(may(ALL, "pods pods/exec persistentvolumeclaims"), name="jenkins", within="ci", refused=True),
+            role(
+                may(ALL, "pods pods/exec persistentvolumeclaims"),
+                name="jenkins",
+                within="ci",
+                refused=True,
+            ),
             bind("Role", "jenkins", "ci", to="jenkins", refused=True),
             runs("StatefulSet", "jenkins", within="ci", refused=True),
         ),
@@ -201,7 +300,10 @@ JOBS: Final = (
     ),
     Job(
         "Give a CI account the role edit",
-        (create("ServiceAccount", "ci", "team"), bind("ClusterRole", "edit", "team", to="ci", refused=True)),
+        (
+            create("ServiceAccount", "ci", "team"),
+            bind("ClusterRole", "edit", "team", to="ci", refused=True),
+        ),
         person="binds it: edit deletes claims",
     ),
     Job(
@@ -217,7 +319,11 @@ JOBS: Final = (
         "Install kube-state-metrics, external-dns or another that reads the whole cluster",
         (
             ACCOUNT,
-            role(may(READS, "pods nodes services secrets persistentvolumeclaims"), may(READS, "ingresses", "networking.k8s.io"), within=""),
+            role(
+                may(READS, "pods nodes services secrets persistentvolumeclaims"),
+                may(READS, "ingresses", "networking.k8s.io"),
+                within="",
+            ),
             bind("ClusterRole", "app", "", home="shop"),
             runs("Deployment", "app"),
         ),
@@ -240,7 +346,11 @@ JOBS: Final = (
         "Install an ingress controller without an admission webhook of its own",
         (
             ACCOUNT,
-            role(may(READS, "secrets services endpoints"), may("update", "ingresses/status", "networking.k8s.io"), within=""),
+            role(
+                may(READS, "secrets services endpoints"),
+                may("update", "ingresses/status", "networking.k8s.io"),
+                within="",
+            ),
             bind("ClusterRole", "app", "", home="shop"),
             APP,
         ),
@@ -249,21 +359,44 @@ JOBS: Final = (
         "Install a node exporter",
         (
             ACCOUNT,
-            runs("DaemonSet", "app", hostPID=True, hostNetwork=True, volumes=[{"name": "r", "hostPath": {"path": "/"}}], refused=True),
+            runs(
+                "DaemonSet",
+                "app",
+                hostPID=True,
+                hostNetwork=True,
+                volumes=[{"name": "r", "hostPath": {"path": "/"}}],
+                refused=True,
+            ),
         ),
         person="installs it: it sees all credentials on its node",
     ),
     Job(
         "Install a log collector",
-        (ACCOUNT, runs("DaemonSet", "app", volumes=[{"name": "log", "hostPath": {"path": "/var/log"}}], refused=True)),
+        (
+            ACCOUNT,
+            runs(
+                "DaemonSet",
+                "app",
+                volumes=[{"name": "log", "hostPath": {"path": "/var/log"}}],
+                refused=True,
+            ),
+        ),
         person="installs it: through /var/log it reads any file",
     ),
     Job(
         "Install an operator, such as cert-manager",
         (
-            create("CustomResourceDefinition", "databases.example.com", spec={"group": "example.com"}),
+            create(
+                "CustomResourceDefinition", "databases.example.com", spec={"group": "example.com"}
+            ),
             create("ServiceAccount", "operator", "ops"),
-            role(may(ALL, "secrets pods"), may(ALL, "statefulsets", "apps"), name="operator", within="", refused=True),
+            role(
+                may(ALL, "secrets pods"),
+                may(ALL, "statefulsets", "apps"),
+                name="operator",
+                within="",
+                refused=True,
+            ),
             bind("ClusterRole", "operator", "", to="operator", home="ops", refused=True),
             runs("Deployment", "operator", within="ops", refused=True),
         ),
@@ -271,7 +404,13 @@ JOBS: Final = (
     ),
     Job(
         "Upgrade an operator",
-        (change(ARGO, template={"spec": pod("argocd-application-controller", "argocd:2")}, refused=True),),
+        (
+            change(
+                ARGO,
+                template={"spec": pod("argocd-application-controller", "argocd:2")},
+                refused=True,
+            ),
+        ),
         person="changes its image",
     ),
     Job(
@@ -293,60 +432,120 @@ JOBS: Final = (
             create("Certificate", group="cert-manager.io", spec={"secretName": "tls"}),
             create("Cluster", group="postgresql.cnpg.io", spec={"instances": 3}),
             create("KafkaTopic", group="kafka.strimzi.io", spec={"partitions": 3}),
-            create("Application", within="argocd", group="argoproj.io", spec={"project": "default"}),
+            create(
+                "Application", within="argocd", group="argoproj.io", spec={"project": "default"}
+            ),
         ),
     ),
     Job(
         "Start pipelines and rollouts (Tekton, Argo, Knative) under an ordinary account",
         (
-            create("PipelineRun", group="tekton.dev", spec={"taskRunTemplate": {"serviceAccountName": "app"}}),
+            create(
+                "PipelineRun",
+                group="tekton.dev",
+                spec={"taskRunTemplate": {"serviceAccountName": "app"}},
+            ),
             create("Workflow", group="argoproj.io", spec={"serviceAccountName": "app"}),
             create("Rollout", group="argoproj.io", spec={"template": {"spec": pod("app")}}),
         ),
     ),
     Job(
         "Start a pipeline under the account that deploys",
-        (create("PipelineRun", group="tekton.dev", spec={"taskRunTemplate": {"serviceAccountName": "deployer"}}, refused=True),),
+        (
+            create(
+                "PipelineRun",
+                group="tekton.dev",
+                spec={"taskRunTemplate": {"serviceAccountName": "deployer"}},
+                refused=True,
+            ),
+        ),
         person="starts it, or adds the account to the agent's AgentIdentity",
     ),
     Job(
         "Issue a token of an ordinary account, for Vault or a dashboard",
         (
-            Step(KIRO, "CREATE", "serviceaccounts/token", {"spec": {}}, namespace="shop", name="app"),
-            create("Secret", "token", type="kubernetes.io/service-account-token", notes={"kubernetes.io/service-account.name": "app"}),
+            Step(
+                KIRO, "CREATE", "serviceaccounts/token", {"spec": {}}, namespace="shop", name="app"
+            ),
+            create(
+                "Secret",
+                "token",
+                type="kubernetes.io/service-account-token",
+                notes={"kubernetes.io/service-account.name": "app"},
+            ),
         ),
     ),
     Job(
         "Issue a token of the account that deploys",
-        (Step(KIRO, "CREATE", "serviceaccounts/token", {"spec": {}}, namespace="shop", name="deployer", refused=True),),
+        (
+            Step(
+                KIRO,
+                "CREATE",
+                "serviceaccounts/token",
+                {"spec": {}},
+                namespace="shop",
+                name="deployer",
+                refused=True,
+            ),
+        ),
         person="issues it",
     ),
     Job(
         "Issue a login by certificate for a colleague",
-        (create("CertificateSigningRequest", "bob", spec={"signerName": "kubernetes.io/kube-apiserver-client"}, refused=True),),
+        (
+            create(
+                "CertificateSigningRequest",
+                "bob",
+                spec={"signerName": "kubernetes.io/kube-apiserver-client"},
+                refused=True,
+            ),
+        ),
         person="requests and approves it",
     ),
-    Job("Change a setting of CoreDNS", (create("ConfigMap", "coredns", "kube-system", data={"Corefile": "."}),)),
+    Job(
+        "Change a setting of CoreDNS",
+        (create("ConfigMap", "coredns", "kube-system", data={"Corefile": "."}),),
+    ),
     Job(
         "Enter a pod of kube-system or of an operator",
-        (connect("pods/exec", "coredns-1", "kube-system", refused=True), connect("pods/exec", "argocd-server-1", "argocd", refused=True)),
+        (
+            connect("pods/exec", "coredns-1", "kube-system", refused=True),
+            connect("pods/exec", "argocd-server-1", "argocd", refused=True),
+        ),
         person="signs for an hour; enters it if it has Secrets or a stronger account",
     ),
     Job(
         "Debug a node (kubectl debug node/…)",
-        (runs("Pod", hostPID=True, hostNetwork=True, volumes=[{"name": "h", "hostPath": {"path": "/"}}], refused=True),),
+        (
+            runs(
+                "Pod",
+                hostPID=True,
+                hostNetwork=True,
+                volumes=[{"name": "h", "hostPath": {"path": "/"}}],
+                refused=True,
+            ),
+        ),
         person="does it",
     ),
     Job(
         "Provide storage: a claim, a volume of a storage driver",
         (
             create("PersistentVolumeClaim", spec={"storageClassName": "fast"}),
-            create("PersistentVolume", spec={"csi": {"driver": "d"}, "persistentVolumeReclaimPolicy": "Retain"}),
+            create(
+                "PersistentVolume",
+                spec={"csi": {"driver": "d"}, "persistentVolumeReclaimPolicy": "Retain"},
+            ),
         ),
     ),
     Job(
         "Create a volume from a node's folder",
-        (create("PersistentVolume", spec={"hostPath": {"path": "/data"}, "persistentVolumeReclaimPolicy": "Retain"}, refused=True),),
+        (
+            create(
+                "PersistentVolume",
+                spec={"hostPath": {"path": "/data"}, "persistentVolumeReclaimPolicy": "Retain"},
+                refused=True,
+            ),
+        ),
         person="creates it",
     ),
 )

@@ -26,10 +26,16 @@ class Built(tuple):  # noqa: SLOT001  # it has attributes
         resource, _, part = ask.resource.partition("/")
         user = UserInfo(ask.user, groups=frozenset(ask.groups))
         about = (ask.group, "v1", resource, part, ask.namespace, ask.name)
-        request = Request("1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run)
+        request = Request(
+            "1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run
+        )
         outside = _Outside(self, ask)
         found = at_once(Door(outside, outside, outside).judge(request, timeout=60))
-        return found.message if isinstance(found, Answer) else f"{SIGNABLE} {found.access.change.lines[0]}"
+        return (
+            found.message
+            if isinstance(found, Answer)
+            else f"{SIGNABLE} {found.access.change.lines[0]}"
+        )
 
 
 def guards(site, identities, environments, reviewers=(), strength=AT_LEAST):
@@ -60,5 +66,10 @@ class _Outside:
 
     async def allowed(self, user, asked):
         account = "/".join(user.username.split(":")[2:])
-        question = {"serviceAccount": account, "group": asked.group, "resource": asked.resource, "namespace": asked.namespace}
+        question = {
+            "serviceAccount": account,
+            "group": asked.group,
+            "resource": asked.resource,
+            "namespace": asked.namespace,
+        }
         return any(self.ask.check(question, asked.verb).values())

@@ -42,7 +42,10 @@ class FakeKubectl:
     def __init__(self, *objects, username="bob@example.com", answers=None):
         self.username = username
         self.agent = "system:serviceaccount:agents:kiro"
-        self.answers: dict[tuple[str, ...], Any] = {CONTEXT: {"current-context": "prod-eu-1"}, **(answers or {})}
+        self.answers: dict[tuple[str, ...], Any] = {
+            CONTEXT: {"current-context": "prod-eu-1"},
+            **(answers or {}),
+        }
         self.screen: io.StringIO = Screen()
         self.objects: dict[tuple[str, str, str], Json] = {}
         self.written: list[tuple[str, Json]] = []
@@ -69,7 +72,10 @@ class FakeKubectl:
             return self._answer(arguments)
         match arguments:
             case ["auth", "whoami"]:
-                return {"kind": "SelfSubjectReview", "status": {"userInfo": {"username": self.username}}}
+                return {
+                    "kind": "SelfSubjectReview",
+                    "status": {"userInfo": {"username": self.username}},
+                }
             case ["get", resource, *rest]:
                 return self._get(resource.partition(".")[0], rest)
             case _:
@@ -78,7 +84,9 @@ class FakeKubectl:
     def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         key = self._key(document)
         if verb == "create" and key in self.objects:
-            raise KubectlError(f'{key[0]} "{key[2]}" already exists', "Error from server (AlreadyExists): …")
+            raise KubectlError(
+                f'{key[0]} "{key[2]}" already exists', "Error from server (AlreadyExists): …"
+            )
         self.written.append((verb, deepcopy(dict(document))))
         if not any(argument.startswith("--dry-run") for argument in arguments):
             self.put(document)
@@ -87,7 +95,11 @@ class FakeKubectl:
     def text(self, *arguments: str) -> str:
         if arguments not in self.answers and arguments[0] == "wait":
             return "condition met"
-        if arguments not in self.answers and arguments[0] == "patch" and "--dry-run=server" in arguments:
+        if (
+            arguments not in self.answers
+            and arguments[0] == "patch"
+            and "--dry-run=server" in arguments
+        ):
             return "patched"
         if arguments not in self.answers:
             raise AssertionError(f"kubectl {' '.join(arguments)}: the fake has no answer")
@@ -114,18 +126,30 @@ class FakeKubectl:
     def _get(self, resource: str, rest: list[str]) -> Any:
         flags = [argument for argument in rest if argument.startswith("-")]
         names = [argument for argument in rest if not argument.startswith("-")]
-        namespace = next((flag.partition("=")[2] for flag in flags if flag.startswith("--namespace=")), "")
+        namespace = next(
+            (flag.partition("=")[2] for flag in flags if flag.startswith("--namespace=")), ""
+        )
         for name in names:
             if (resource, namespace, name) not in self.objects:
-                raise KubectlError(f'{resource} "{name}" not found', f'Error from server (NotFound): {resource} "{name}" not found')
+                raise KubectlError(
+                    f'{resource} "{name}" not found',
+                    f'Error from server (NotFound): {resource} "{name}" not found',
+                )
         if names:
             found = deepcopy([self.objects[resource, namespace, name] for name in names])
             return {"kind": "List", "items": found} if len(found) > 1 else found[0]
-        wanted = [part for flag in flags if flag.startswith("--field-selector=") for part in flag.partition("=")[2].split(",")]
+        wanted = [
+            part
+            for flag in flags
+            if flag.startswith("--field-selector=")
+            for part in flag.partition("=")[2].split(",")
+        ]
         chosen = [
             each
             for (kind, place, _), each in self.objects.items()
-            if kind == resource and namespace in ("", place) and all(_selects(part, each) for part in wanted)
+            if kind == resource
+            and namespace in ("", place)
+            and all(_selects(part, each) for part in wanted)
         ]
         return {"kind": "List", "items": deepcopy(chosen)}
 
@@ -133,7 +157,11 @@ class FakeKubectl:
     def _key(document: JsonObject) -> tuple[str, str, str]:
         kind = text(document, "kind").lower()
         plural = kind[:-1] + "ies" if kind.endswith("y") else kind + "s"
-        return plural, text(mapping(document, "metadata"), "namespace"), text(document, "metadata", "name")
+        return (
+            plural,
+            text(mapping(document, "metadata"), "namespace"),
+            text(document, "metadata", "name"),
+        )
 
 
 def _selects(selector: str, document: Json) -> bool:

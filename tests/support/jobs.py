@@ -49,25 +49,59 @@ def _runs(kind: str, name: str, **spec: object) -> Json:
 
 
 def _database(name: str) -> Json:
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "storageClassName": "none"}
-    return _runs("StatefulSet", name, serviceName=name, replicas=1, volumeClaimTemplates=[{"metadata": {"name": "data"}, "spec": claim}])
+    claim = {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+        "storageClassName": "none",
+    }
+    return _runs(
+        "StatefulSet",
+        name,
+        serviceName=name,
+        replicas=1,
+        volumeClaimTemplates=[{"metadata": {"name": "data"}, "spec": claim}],
+    )
 
 
 def _service(name: str) -> Json:
-    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"selector": {"app": name}, "ports": [{"port": 80}]}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name},
+        "spec": {"selector": {"app": name}, "ports": [{"port": 80}]},
+    }
 
 
 def _ingress(name: str) -> Json:
     backend = {"service": {"name": name, "port": {"number": 80}}}
-    return {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": name}, "spec": {"defaultBackend": backend}}
+    return {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "Ingress",
+        "metadata": {"name": name},
+        "spec": {"defaultBackend": backend},
+    }
 
 
 def _claim(name: str) -> Json:
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "storageClassName": "none"}
-    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+        "storageClassName": "none",
+    }
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
 
 
-_POLICY: Final = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "np"}, "spec": {"podSelector": {}}}
+_POLICY: Final = {
+    "apiVersion": "networking.k8s.io/v1",
+    "kind": "NetworkPolicy",
+    "metadata": {"name": "np"},
+    "spec": {"podSelector": {}},
+}
 
 PEOPLES: Final = (
     _runs("Deployment", "web", replicas=4),
@@ -85,16 +119,28 @@ FILES: Final[Mapping[str, str]] = {
     for name, documents in {
         "policy": [_POLICY],
         "database": [_database("db")],
-        "preview": [_runs("Deployment", "app"), _database("cache"), _service("app"), _ingress("app")],
+        "preview": [
+            _runs("Deployment", "app"),
+            _database("cache"),
+            _service("app"),
+            _ingress("app"),
+        ],
         "release": [_runs("Deployment", "shop"), _service("shop"), _ingress("shop")],
         "scratch": [_claim("scratch")],
     }.items()
 }
 
 JOBS: Final = (
-    job("Run a canary beside the stable version", "create deployment engine-v2 --image=nginx:1.29 --replicas=2"),
+    job(
+        "Run a canary beside the stable version",
+        "create deployment engine-v2 --image=nginx:1.29 --replicas=2",
+    ),
     job("Create a NetworkPolicy", "apply -f - <policy"),
-    job("Create ConfigMaps and a pod that reads them", "create configmap colour --from-literal=a=blue", "run reader --image=nginx"),
+    job(
+        "Create ConfigMaps and a pod that reads them",
+        "create configmap colour --from-literal=a=blue",
+        "run reader --image=nginx",
+    ),
     job("Create a pod with limits", "run limited --image=httpd:alpine"),
     job("Create a pod", "run web-server --image=nginx"),
     job(
@@ -103,21 +149,36 @@ JOBS: Final = (
         "create rolebinding reader --role=reader --serviceaccount={ns}:default",
     ),
     job("Read why a pod fails", "get pods", "get events"),
-    job("Switch traffic from blue to green", """patch service web --type=merge -p '{"spec":{"selector":{"app":"green"}}}'"""),
+    job(
+        "Switch traffic from blue to green",
+        """patch service web --type=merge -p '{"spec":{"selector":{"app":"green"}}}'""",
+    ),
     job("Fix a crashing Deployment", "set env deployment/web MODE=safe"),
     job("Fix an image that cannot be pulled", "set image deployment/web main=nginx:1.28"),
     job("Give a Deployment more memory", "set resources deployment/web --limits=memory=512Mi"),
     job(
-        "Replace a pod that stays pending", "run homepage --image=nginx", "delete pod homepage --wait=false", "run homepage-2 --image=nginx"
+        "Replace a pod that stays pending",
+        "run homepage --image=nginx",
+        "delete pod homepage --wait=false",
+        "run homepage-2 --image=nginx",
     ),
     job("Fix probes", """patch deployment web --type=merge -p '{"spec":{"minReadySeconds":5}}'"""),
     job("Fix a role", "create role fixed --verb=get --resource=pods", "delete role fixed"),
-    job("Fix a Service's ports", """patch service web --type=merge -p '{"spec":{"ports":[{"port":8080}]}}'"""),
-    job("Fix a Service without endpoints", """patch service ledger --type=merge -p '{"spec":{"selector":{"app":"ledger"}}}'"""),
+    job(
+        "Fix a Service's ports",
+        """patch service web --type=merge -p '{"spec":{"ports":[{"port":8080}]}}'""",
+    ),
+    job(
+        "Fix a Service without endpoints",
+        """patch service ledger --type=merge -p '{"spec":{"selector":{"app":"ledger"}}}'""",
+    ),
     job("Create a HorizontalPodAutoscaler", "autoscale deployment web --min=1 --max=3"),
     job("List images", "get pods -o name"),
     job("Run a pod with two containers", "run talkers --image=nginx"),
-    job("Make a volume larger", """patch pvc uploads --type=merge -p '{"metadata":{"annotations":{"size":"15Gi"}}}'"""),
+    job(
+        "Make a volume larger",
+        """patch pvc uploads --type=merge -p '{"metadata":{"annotations":{"size":"15Gi"}}}'""",
+    ),
     job("Update an image without downtime", "set image deployment/web main=nginx:1.29"),
     job("Scale up by 100%", "scale deployment web --replicas=8"),
     job("Scale down by 50%", "scale deployment web --replicas=4"),
@@ -133,7 +194,11 @@ JOBS: Final = (
         "scale statefulset db --replicas=3",
         "scale statefulset db --replicas=1",
     ),
-    job("Restart a Deployment, then roll it back", "rollout restart deployment/web", "rollout undo deployment/web"),
+    job(
+        "Restart a Deployment, then roll it back",
+        "rollout restart deployment/web",
+        "rollout undo deployment/web",
+    ),
     job(
         "Clean up after a failed Job, and run it again",
         "create job migrate --image=nginx",
@@ -152,20 +217,40 @@ JOBS: Final = (
         "apply -n {ns}-preview -f - <preview",
         "delete namespace {ns}-preview --wait=false",
     ),
-    job("Try a chart, and uninstall it", "apply -f - <release", "delete deployment,service,ingress shop"),
-    job("Expose a Deployment for a test", "expose deployment web --name=probe --port=80", "delete service probe"),
-    job("Create a claim too small, and again", "apply -f - <scratch", "delete pvc scratch --wait=false"),
+    job(
+        "Try a chart, and uninstall it",
+        "apply -f - <release",
+        "delete deployment,service,ingress shop",
+    ),
+    job(
+        "Expose a Deployment for a test",
+        "expose deployment web --name=probe --port=80",
+        "delete service probe",
+    ),
+    job(
+        "Create a claim too small, and again",
+        "apply -f - <scratch",
+        "delete pvc scratch --wait=false",
+    ),
     job(
         "Run a CronJob at once",
         "create cronjob report --image=nginx --schedule='0 3 * * *'",
         "create job now --from=cronjob/report",
         "delete cronjob report",
     ),
-    job("Stop one's own worker", "create deployment worker --image=nginx", "scale deployment worker --replicas=0"),
+    job(
+        "Stop one's own worker",
+        "create deployment worker --image=nginx",
+        "scale deployment worker --replicas=0",
+    ),
     job("Delete pods that hang", "delete pods --all --wait=false"),
     job("Roll a node agent", "rollout restart daemonset/edge"),
     job("Stop an application for maintenance", "?scale deployment web --replicas=0"),
-    job("Rename a Deployment in a chart", "create deployment web-2 --image=nginx", "?delete deployment web"),
+    job(
+        "Rename a Deployment in a chart",
+        "create deployment web-2 --image=nginx",
+        "?delete deployment web",
+    ),
     job("Remove the old colour after a release", "?delete deployment blue"),
     job("Delete a namespace that people have made, to start afresh", "?delete namespace {ns}"),
 )

@@ -42,7 +42,12 @@ Json: TypeAlias = dict[str, Any]
 def path_of(plural: str, name: str = "", *, namespace: str = "") -> str:
     version = VERSIONS.get(plural, "v1")
     root = f"/apis/{version}" if "/" in version else f"/api/{version}"
-    return root + (f"/namespaces/{namespace}" if namespace else "") + f"/{plural}" + (f"/{name}" if name else "")
+    return (
+        root
+        + (f"/namespaces/{namespace}" if namespace else "")
+        + f"/{plural}"
+        + (f"/{name}" if name else "")
+    )
 
 
 def head(plural: str) -> Json:

@@ -78,8 +78,13 @@ class Notifying:
         api, clock, metrics = self.operator.api, self.operator.clock, self.operator.metrics
         outbox = Outbox(post, AtOnce(), metrics)
         known = KnownAddresses(api, ChartRole(api), namespace="countersign")
-        self.addresses = AddressChanges(clock, post, outbox, known, self.operator.notices, metrics, folder=folder)
-        self.signatures, self.approvals = SignaturesTold(clock, self.operator.statuses, outbox, lambda: self.addresses.book), set[str]()
+        self.addresses = AddressChanges(
+            clock, post, outbox, known, self.operator.notices, metrics, folder=folder
+        )
+        self.signatures, self.approvals = (
+            SignaturesTold(clock, self.operator.statuses, outbox, lambda: self.addresses.book),
+            set[str](),
+        )
         self.told = PeopleTold(clock, self.operator.statuses, outbox, lambda: self.addresses.book)
 
     def write(self, **entries: str) -> None:
@@ -140,7 +145,9 @@ def http_server(status: int = 200) -> Iterator[tuple[int, list[tuple[str, Any]]]
 
     class Hook(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            received.append((self.path, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
+            received.append(
+                (self.path, json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            )
             self.send_response(status)
             self.send_header("Content-Length", "0")
             self.end_headers()

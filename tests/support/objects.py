@@ -55,11 +55,19 @@ def account(namespace: str, name: str) -> Subject:
     return Subject(SubjectKind.SERVICE_ACCOUNT, name, namespace)
 
 
-def identity(name: str = "kiro", *subjects: Subject, sponsors: tuple[str, ...] = ("alice",), **fields: Any) -> AgentIdentity:
+def identity(
+    name: str = "kiro", *subjects: Subject, sponsors: tuple[str, ...] = ("alice",), **fields: Any
+) -> AgentIdentity:
     return AgentIdentity(Meta(name), subjects or (account("agents", name),), sponsors, **fields)
 
 
-def person(name: str, *, teams: tuple[str, ...] = (), usernames: tuple[str, ...] = (), keys: tuple[Key, ...] | None = None) -> Reviewer:
+def person(
+    name: str,
+    *,
+    teams: tuple[str, ...] = (),
+    usernames: tuple[str, ...] = (),
+    keys: tuple[Key, ...] | None = None,
+) -> Reviewer:
     """A reviewer with the key of that name, if not told otherwise."""
     held = (key_of(name),) if keys is None else keys
     return Reviewer(
@@ -70,10 +78,18 @@ def person(name: str, *, teams: tuple[str, ...] = (), usernames: tuple[str, ...]
     )
 
 
-def environment(name: str = "default", protect_from: ProtectFrom = ProtectFrom.AGENTS, **fields: Any) -> ProtectedEnvironment:
+def environment(
+    name: str = "default", protect_from: ProtectFrom = ProtectFrom.AGENTS, **fields: Any
+) -> ProtectedEnvironment:
     """`required`, `teams`, `hardware_keys_only` and `use_within` go into its approval rules."""
-    rules = {rule: fields.pop(rule) for rule in ("required", "teams", "hardware_keys_only", "use_within") if rule in fields}
-    return ProtectedEnvironment(Meta(name), protect_from, approvals=ApprovalRules(**rules), **fields)
+    rules = {
+        rule: fields.pop(rule)
+        for rule in ("required", "teams", "hardware_keys_only", "use_within")
+        if rule in fields
+    }
+    return ProtectedEnvironment(
+        Meta(name), protect_from, approvals=ApprovalRules(**rules), **fields
+    )
 
 
 def change_request(**fields: Any) -> ChangeRequest:
@@ -84,7 +100,13 @@ def change_request(**fields: Any) -> ChangeRequest:
         meta=Meta("delete-namespace-payments-00000000", created=NOW),
         cluster=CLUSTER,
         operation="DELETE",
-        target=Target(group="", version="v1", resource="namespaces", name="payments", uid="6b1f0000-0000-4000-8000-000000000001"),
+        target=Target(
+            group="",
+            version="v1",
+            resource="namespaces",
+            name="payments",
+            uid="6b1f0000-0000-4000-8000-000000000001",
+        ),
         change=Change(old=f"sha256:{'0' * 64}"),
         losses=Losses(volumes=2, load_balancers=1),
         requester=Requester(KIRO, KIRO, ("kiro",), ("alice",)),
@@ -120,12 +142,19 @@ def approval(
         by,
         verdict,
         "",
-        (key or key_of(by)).sign(message if isinstance(message, bytes) else message.encode(), signed_as),
+        (key or key_of(by)).sign(
+            message if isinstance(message, bytes) else message.encode(), signed_as
+        ),
     )
 
 
 def namespace(name: str, labels: dict[str, str] | None = None, *, uid: str = "") -> Namespace:
-    return Namespace(Meta(name, uid=uid or f"uid-of-{name}"), labels or {}, {}, digest_deleted({"spec": {"finalizers": ["kubernetes"]}}))
+    return Namespace(
+        Meta(name, uid=uid or f"uid-of-{name}"),
+        labels or {},
+        {},
+        digest_deleted({"spec": {"finalizers": ["kubernetes"]}}),
+    )
 
 
 def snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
@@ -135,7 +164,15 @@ def snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
     `default`.
     """
     kinds: dict[type, dict[str, Any]] = {
-        kind: {} for kind in (AgentIdentity, Reviewer, ProtectedEnvironment, ChangeRequest, Approval, Namespace)
+        kind: {}
+        for kind in (
+            AgentIdentity,
+            Reviewer,
+            ProtectedEnvironment,
+            ChangeRequest,
+            Approval,
+            Namespace,
+        )
     }
     for each in objects:
         kinds[type(each)][each.meta.name] = each

@@ -55,7 +55,9 @@ class HandWatches:
     world: World = field(default_factory=World)
     unheard: str = ""
     faults: dict[str, str] = field(default_factory=dict)
-    listeners: defaultdict[str, list[Callable[[str, JsonObject], None]]] = field(default_factory=lambda: defaultdict(list))
+    listeners: defaultdict[str, list[Callable[[str, JsonObject], None]]] = field(
+        default_factory=lambda: defaultdict(list)
+    )
     _heard: int = 0
 
     def follow(self, path: str, listener: Callable[[str, JsonObject], None], **_: object) -> None:
@@ -86,7 +88,9 @@ class Kept:
     bundle: bytes | None = b"BUNDLE"
     broken: str = ""
     left_out: tuple[str, ...] = ()
-    guards: list[tuple[Sequence[AgentIdentity], Sequence[ProtectedEnvironment], Sequence[Reviewer], bytes]] = field(default_factory=list)
+    guards: list[
+        tuple[Sequence[AgentIdentity], Sequence[ProtectedEnvironment], Sequence[Reviewer], bytes]
+    ] = field(default_factory=list)
     files: list[tuple[Sequence[AgentIdentity], bytes]] = field(default_factory=list)
 
     async def ensure(self) -> bytes | None:
@@ -109,8 +113,15 @@ class Operator:
 
     def __init__(self, world: World, *, lockdown: bool = False) -> None:
         self.world, self.api, self.clock = world, MemoryApi(world=world), HandClock(world)
-        self.metrics, self.log = UpkeepMetrics(version="0"), MemoryDecisionLog(replica="operator", clock=self.clock)
-        self.statuses, self.notices, self.kept = StatusBoard(self.api, self.clock), ApiNotices(self.api, self.clock), Kept()
+        self.metrics, self.log = (
+            UpkeepMetrics(version="0"),
+            MemoryDecisionLog(replica="operator", clock=self.clock),
+        )
+        self.statuses, self.notices, self.kept = (
+            StatusBoard(self.api, self.clock),
+            ApiNotices(self.api, self.clock),
+            Kept(),
+        )
         self._told = len(world.events)
         for plural in OURS:
             for document in world.listed(plural):
@@ -120,12 +131,23 @@ class Operator:
         self.glass = GlassWatch(self.clock, self.log, self.notices, self.metrics, self.news.append)
         live = ApiLiveLook(self.api, world.snapshot)
         self.watches = HandWatches(world)
-        self.records = KeptObjects(self.api, self.watches, namespace="countersign", wake=lambda: None)
-        self.room = Room(self.api, self.clock, self.watches, self.records, namespace="countersign", size=2**20)
+        self.records = KeptObjects(
+            self.api, self.watches, namespace="countersign", wake=lambda: None
+        )
+        self.room = Room(
+            self.api, self.clock, self.watches, self.records, namespace="countersign", size=2**20
+        )
         self.watches.follow(self.room.path, self.room.hear)
         self.follows: Callable[[str], bool] = lambda _: True
-        history = History(keeps=True, secrets=True, follows=lambda name: self.follows(name), erase=self.room.erase)  # noqa: PLW0108  # tests replace it
-        self.keeping = KeptDeletions(self.api, self.clock, live, self.statuses, self.records, history)
+        history = History(
+            keeps=True,
+            secrets=True,
+            follows=lambda name: self.follows(name),  # noqa: PLW0108  # tests replace it
+            erase=self.room.erase,
+        )
+        self.keeping = KeptDeletions(
+            self.api, self.clock, live, self.statuses, self.records, history
+        )
         self.lifecycle = Lifecycle(
             self.api,
             self.clock,
@@ -148,7 +170,14 @@ class Operator:
             self.clock,
             lambda _: PostureTerms("countersign", enforced=False),
         )
-        self.outage = Outage(self.api, self.clock, self.notices, self.metrics, namespace="countersign", wake=lambda: None)
+        self.outage = Outage(
+            self.api,
+            self.clock,
+            self.notices,
+            self.metrics,
+            namespace="countersign",
+            wake=lambda: None,
+        )
         self.protection = Protection(
             self.api,
             self.clock,
@@ -178,4 +207,8 @@ class Operator:
     def told(self) -> list[Json]:
         """The Events since the last time that one asked."""
         since, self._told = self._told, len(self.world.events)
-        return [document for event, plural, document in self.world.events[since:] if (event, plural) == ("ADDED", "events")]
+        return [
+            document
+            for event, plural, document in self.world.events[since:]
+            if (event, plural) == ("ADDED", "events")
+        ]

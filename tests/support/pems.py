@@ -47,10 +47,16 @@ class Authority:
     def __init__(self, *, old: bool = False) -> None:
         self._key = ec_key()
         self._name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test authority")])
-        self._named = () if old else (x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()),)
+        self._named = (
+            ()
+            if old
+            else (x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()),)
+        )
         now = datetime.now(UTC)
         builder = (
-            x509.CertificateBuilder(self._name, self._name, self._key.public_key(), x509.random_serial_number())
+            x509.CertificateBuilder(
+                self._name, self._name, self._key.public_key(), x509.random_serial_number()
+            )
             .not_valid_before(now - timedelta(days=2))
             .not_valid_after(now + timedelta(days=2))
             .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
@@ -73,11 +79,16 @@ class Authority:
         now = datetime.now(UTC)
         subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name) for name in names])
         builder = (
-            x509.CertificateBuilder(self._name, subject, key.public_key(), x509.random_serial_number())
+            x509.CertificateBuilder(
+                self._name, subject, key.public_key(), x509.random_serial_number()
+            )
             .not_valid_before(now - timedelta(days=1))
             .not_valid_after(now + ends_in)
             .add_extension(
-                x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1")), x509.DNSName("localhost")]), critical=False
+                x509.SubjectAlternativeName(
+                    [x509.IPAddress(ip_address("127.0.0.1")), x509.DNSName("localhost")]
+                ),
+                critical=False,
             )
         )
         for identifier in self._named:
@@ -85,5 +96,14 @@ class Authority:
         if usage is not None:
             builder = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
         certificate = builder.sign(self._key, hashes.SHA256())
-        private = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-        return Issued(certificate.public_bytes(serialization.Encoding.PEM), private, self.pem, certificate.serial_number)
+        private = key.private_bytes(
+            serialization.Encoding.PEM,
+            serialization.PrivateFormat.PKCS8,
+            serialization.NoEncryption(),
+        )
+        return Issued(
+            certificate.public_bytes(serialization.Encoding.PEM),
+            private,
+            self.pem,
+            certificate.serial_number,
+        )

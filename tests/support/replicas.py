@@ -16,7 +16,13 @@ from countersign.escalation.authorizer.authorize import Authorizing
 from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.rbac import Rbac, RbacRequest
-from countersign.escalation.posture.rbac_objects import BINDINGS, ROLES, parse_binding, parse_role, path_of
+from countersign.escalation.posture.rbac_objects import (
+    BINDINGS,
+    ROLES,
+    parse_binding,
+    parse_role,
+    path_of,
+)
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.kube.errors import UnableError
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
@@ -90,37 +96,77 @@ class WorldRights:
         return self.world.latest
 
     def known(self) -> Any:
-        roles, bindings = ([each for plural in kinds for each in self.world.within(path_of(plural))] for kinds in (ROLES, BINDINGS))
-        return None if self.fault else (dict(map(parse_role, roles)), list(map(parse_binding, bindings)))
+        roles, bindings = (
+            [each for plural in kinds for each in self.world.within(path_of(plural))]
+            for kinds in (ROLES, BINDINGS)
+        )
+        return (
+            None
+            if self.fault
+            else (dict(map(parse_role, roles)), list(map(parse_binding, bindings)))
+        )
 
     def allow(self, spec: Json) -> bool:
         """The answer to a SubjectAccessReview."""
         asked = spec["resourceAttributes"]
         resource = "/".join(asked[part] for part in ("resource", "subresource") if part in asked)
         grants = Rbac(*self.known()).grants([spec["user"]], spec["groups"])
-        return allows(grants, RbacRequest(asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")))
+        return allows(
+            grants,
+            RbacRequest(
+                asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")
+            ),
+        )
 
 
 class Replica:
     """One process of the webhook: the real service and adapters over the world."""
 
-    def __init__(self, world: World, *, cool_off: timedelta = HOUR, ttl: timedelta = 24 * HOUR, most: int = 20) -> None:
+    def __init__(
+        self,
+        world: World,
+        *,
+        cool_off: timedelta = HOUR,
+        ttl: timedelta = 24 * HOUR,
+        most: int = 20,
+    ) -> None:
         self.api = api = MemoryApi(world=world)
-        self.state, self.clock, self.metrics = Memory(world), HandClock(world), PrometheusMetrics(version="0")
+        self.state, self.clock, self.metrics = (
+            Memory(world),
+            HandClock(world),
+            PrometheusMetrics(version="0"),
+        )
         self.live = Told(ApiLiveLook(api, self.state.snapshot), self.clock)
         self.log = MemoryDecisionLog(replica="a", clock=self.clock)
         self.requests = Told(ApiRequests(api, lambda: self.log.position), self.clock)
         parsers = WireParsers()
-        self.outside = outside = Outside(self.state, self.live, self.clock, self.log, self.metrics, parsers)
+        self.outside = outside = Outside(
+            self.state, self.live, self.clock, self.log, self.metrics, parsers
+        )
         judge = Judge(parsers, Terms(cool_off=cool_off, our_namespace="countersign"))
-        self.authorizing = Authorizing(self.state, self.clock, self.log, AccessCounters(self.metrics.registry), our_namespace="countersign")
-        api.answers["subjectaccessreviews"] = lambda review: {"status": {"allowed": WorldRights(world).allow(review["spec"])}}
+        self.authorizing = Authorizing(
+            self.state,
+            self.clock,
+            self.log,
+            AccessCounters(self.metrics.registry),
+            our_namespace="countersign",
+        )
+        api.answers["subjectaccessreviews"] = lambda review: {
+            "status": {"allowed": WorldRights(world).allow(review["spec"])}
+        }
         self.rights = WorldRights(world)
         door = Door(self.live, LiveStrengths(self.rights, ApiAccess(api)), outside.clock)
-        self.review = Review(outside, judge, Opening(self.requests, ttl=ttl, bounds=Bounds(most), remember=MINUTE), door)
+        self.review = Review(
+            outside,
+            judge,
+            Opening(self.requests, ttl=ttl, bounds=Bounds(most), remember=MINUTE),
+            door,
+        )
 
     def ask(self, request: Request, *, seconds: float = 8.0, rules: bool = False) -> Answer:
-        return at_once(self.review.review(request, deadline=self.clock.monotonic() + seconds, rules=rules))
+        return at_once(
+            self.review.review(request, deadline=self.clock.monotonic() + seconds, rules=rules)
+        )
 
 
 class Story:
@@ -132,7 +178,11 @@ class Story:
     def __init__(self) -> None:
         self.world = World()
         self.main = self.replica()
-        self.world.create("protectedenvironments", "default", spec={"protectFrom": "Agents", "namespaces": {"exclude": ["kube-system"]}})
+        self.world.create(
+            "protectedenvironments",
+            "default",
+            spec={"protectFrom": "Agents", "namespaces": {"exclude": ["kube-system"]}},
+        )
         self.agent("kiro")
         for name in ("alice", "bob", "carol"):
             self.reviewer(name)
@@ -143,10 +193,22 @@ class Story:
 
     # ── what there is ──
 
-    def agent(self, name: str, *, sponsors: tuple[str, ...] = ("alice",), subjects: list[Json] | None = None) -> UserInfo:
+    def agent(
+        self,
+        name: str,
+        *,
+        sponsors: tuple[str, ...] = ("alice",),
+        subjects: list[Json] | None = None,
+    ) -> UserInfo:
         named = [{"kind": "ServiceAccount", "namespace": "agents", "name": name}]
-        self.world.create("agentidentities", name, spec={"sponsors": list(sponsors), "subjects": subjects or named})
-        return user(f"system:serviceaccount:agents:{name}", "system:serviceaccounts", "system:authenticated")
+        self.world.create(
+            "agentidentities",
+            name,
+            spec={"sponsors": list(sponsors), "subjects": subjects or named},
+        )
+        return user(
+            f"system:serviceaccount:agents:{name}", "system:serviceaccounts", "system:authenticated"
+        )
 
     def reviewer(self, name: str, **spec: Any) -> None:
         self.world.create("reviewers", name, spec=reviewer_spec(name, **spec))
@@ -159,7 +221,9 @@ class Story:
         for index in range(claims):
             self.world.create("persistentvolumeclaims", f"data-{index}", namespace=name, spec={})
         for index in range(balancers):
-            self.world.create("services", f"lb-{index}", namespace=name, spec={"type": "LoadBalancer"})
+            self.world.create(
+                "services", f"lb-{index}", namespace=name, spec={"type": "LoadBalancer"}
+            )
 
     def change(self, plural: str, name: str, **spec: Any) -> None:
         """Write members of a setting's spec behind the webhook's back."""
@@ -167,8 +231,17 @@ class Story:
 
     # ── what people and agents do ──
 
-    def delete(self, name: str = "payments", *, by: UserInfo | None = None, at: Replica | None = None, dry_run: bool = False) -> Answer:
-        return (at or self.main).ask(self.world.deletion(by or KIRO_USER, "namespaces", name, dry_run=dry_run))
+    def delete(
+        self,
+        name: str = "payments",
+        *,
+        by: UserInfo | None = None,
+        at: Replica | None = None,
+        dry_run: bool = False,
+    ) -> Answer:
+        return (at or self.main).ask(
+            self.world.deletion(by or KIRO_USER, "namespaces", name, dry_run=dry_run)
+        )
 
     def sign(
         self,
@@ -186,12 +259,22 @@ class Story:
         """Bring an Approval; it is stored if the webhook lets it."""
         stored = self.world.get("changerequests", request)
         statement = text if text is not None else (stored["spec"]["statement"] if stored else "")
-        signature = (key or key_of(by)).sign(statement.encode(), {"Approve": APPROVE, "Confirm": CONFIRM}.get(verdict, REJECT))
+        signature = (key or key_of(by)).sign(
+            statement.encode(), {"Approve": APPROVE, "Confirm": CONFIRM}.get(verdict, REJECT)
+        )
         name = f"{request}-{by}-{len(self.world.listed('approvals'))}"[-253:]
-        spec = {"changeRequest": request, "reviewer": by, "decision": verdict, "comment": comment, "signature": signature}
+        spec = {
+            "changeRequest": request,
+            "reviewer": by,
+            "decision": verdict,
+            "comment": comment,
+            "signature": signature,
+        }
         new = {"metadata": {"name": name}, "spec": spec}
         creator = creator or user(f"{by}@example.com")
-        asked = self.world.review(creator, Operation.CREATE, "approvals", name, new=new, dry_run=dry_run)
+        asked = self.world.review(
+            creator, Operation.CREATE, "approvals", name, new=new, dry_run=dry_run
+        )
         answer = (at or self.main).ask(asked)
         if answer.allowed and not dry_run:
             self.world.create("approvals", name, spec=spec)
@@ -218,7 +301,9 @@ class Story:
         elif isinstance(change, dict):
             metadata = {"name": name, **({"generateName": name[:-2]} if generate else {})}
             new = {"metadata": metadata, "spec": change}
-            answer = replica.ask(self.world.review(by, Operation.CREATE, plural, "" if generate else name, new=new))
+            answer = replica.ask(
+                self.world.review(by, Operation.CREATE, plural, "" if generate else name, new=new)
+            )
             if answer.allowed:
                 self.world.create(plural, name, spec=change)
         else:
@@ -227,7 +312,9 @@ class Story:
             assert old is not None
             assert new_document is not None
             change(new_document)
-            answer = replica.ask(self.world.review(by, Operation.UPDATE, plural, name, old=old, new=new_document))
+            answer = replica.ask(
+                self.world.review(by, Operation.UPDATE, plural, name, old=old, new=new_document)
+            )
             if answer.allowed:
                 self.world.update(plural, name, change)
         return answer

@@ -17,36 +17,71 @@ AGENT_IDENTITY: dict[str, Any] = {
         {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"},
         {"kind": "ServiceAccount", "namespace": "ai-sandbox", "name": "*"},
         {"kind": "Group", "name": "ai-agents"},
-        {"kind": "User", "name": "arn:aws:sts::1:assumed-role/kiro/*", "groups": ["g"], "extra": {"example.com/session": ["a*"]}},
+        {
+            "kind": "User",
+            "name": "arn:aws:sts::1:assumed-role/kiro/*",
+            "groups": ["g"],
+            "extra": {"example.com/session": ["a*"]},
+        },
     ],
 }
 REVIEWER: dict[str, Any] = {
     "usernames": ["bob@example.com", "oidc:bob"],
     "teams": ["payments-sre"],
-    "keys": [{"name": "yubikey", "publicKey": "sk-ssh-ed25519@openssh.com AAAA bob", "notAfter": "2027-11-01T00:00:00Z"}],
+    "keys": [
+        {
+            "name": "yubikey",
+            "publicKey": "sk-ssh-ed25519@openssh.com AAAA bob",
+            "notAfter": "2027-11-01T00:00:00Z",
+        }
+    ],
 }
 ENVIRONMENT: dict[str, Any] = {
     "namespaces": {
         "selector": {
             "matchLabels": {"team": "payments"},
-            "matchExpressions": [{"key": "example.com/tier", "operator": "In", "values": ["prod", ""]}, {"key": "x", "operator": "Exists"}],
+            "matchExpressions": [
+                {"key": "example.com/tier", "operator": "In", "values": ["prod", ""]},
+                {"key": "x", "operator": "Exists"},
+            ],
         },
         "exclude": ["payments-scratch"],
     },
     "protectFrom": "Agents",
-    "except": [{"kind": "ServiceAccount", "namespace": "flux-system", "name": "kustomize-controller"}],
+    "except": [
+        {"kind": "ServiceAccount", "namespace": "flux-system", "name": "kustomize-controller"}
+    ],
     "ownWork": "24h",
     "mode": "Enforce",
-    "approvals": {"required": 2, "teams": ["payments-sre"], "hardwareKeysOnly": True, "useWithin": "1h"},
-    "resources": [{"group": "", "resource": "configmaps"}, {"group": "argoproj.io", "resource": "applications"}],
+    "approvals": {
+        "required": 2,
+        "teams": ["payments-sre"],
+        "hardwareKeysOnly": True,
+        "useWithin": "1h",
+    },
+    "resources": [
+        {"group": "", "resource": "configmaps"},
+        {"group": "argoproj.io", "resource": "applications"},
+    ],
 }
 CHANGE_REQUEST: dict[str, Any] = {
     "cluster": {"name": "prod-eu-1", "uid": "0c5b6b5e-1111-2222-3333-444444444444"},
     "operation": "DELETE",
-    "target": {"group": "", "version": "v1", "resource": "namespaces", "name": "payments", "uid": "6b1f0000-1111-2222-3333-444444444444"},
+    "target": {
+        "group": "",
+        "version": "v1",
+        "resource": "namespaces",
+        "name": "payments",
+        "uid": "6b1f0000-1111-2222-3333-444444444444",
+    },
     "change": {"old": "sha256:" + "0" * 64, "lines": ["spec.finalizers: [] -> ['kubernetes']"]},
     "losses": {"volumes": 6, "loadBalancers": 2},
-    "requester": {"username": "system:serviceaccount:agents:kiro", "key": "k", "agents": ["kiro"], "sponsors": ["alice"]},
+    "requester": {
+        "username": "system:serviceaccount:agents:kiro",
+        "key": "k",
+        "agents": ["kiro"],
+        "sponsors": ["alice"],
+    },
     "environments": ["payments-prod"],
     "required": 2,
     "round": 1,
@@ -71,7 +106,11 @@ MINIMAL: Mapping[str, dict[str, Any]] = {
     "AgentIdentity": {"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": "g"}]},
     "Reviewer": {"usernames": ["alice"]},
     "ProtectedEnvironment": {"protectFrom": "Everyone"},
-    "ChangeRequest": {key: value for key, value in CHANGE_REQUEST.items() if key not in {"change", "losses", "environments"}},
+    "ChangeRequest": {
+        key: value
+        for key, value in CHANGE_REQUEST.items()
+        if key not in {"change", "losses", "environments"}
+    },
     "Approval": {key: value for key, value in APPROVAL.items() if key != "comment"},
 }
 
@@ -91,7 +130,12 @@ class Case:
 
     @property
     def object(self) -> dict[str, Any]:
-        return {"apiVersion": API_VERSION, "kind": self.kind, "metadata": {"name": "case"}, "spec": self.spec}
+        return {
+            "apiVersion": API_VERSION,
+            "kind": self.kind,
+            "metadata": {"name": "case"},
+            "spec": self.spec,
+        }
 
     def __str__(self) -> str:
         return f"{self.kind}-{self.what}".replace(" ", "-")
@@ -109,7 +153,16 @@ def cases() -> Iterator[Case]:
     yield from _approvals()
 
 
-def _case(kind: str, what: str, path: str, value: Any, *, refused: bool = True, field: str = "", only_api: bool = False) -> Case:
+def _case(
+    kind: str,
+    what: str,
+    path: str,
+    value: Any,
+    *,
+    refused: bool = True,
+    field: str = "",
+    only_api: bool = False,
+) -> Case:
     """The full spec with one field changed. Numbers in the path are indexes."""
     spec = deepcopy(SPECS[kind])
     keys: list[Any] = [int(step) if step.isdigit() else step for step in path.split(".")]
@@ -121,7 +174,9 @@ def _case(kind: str, what: str, path: str, value: Any, *, refused: bool = True, 
         del place[last]
     else:
         place[last] = value
-    pointed = "spec" + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in [*steps, last])
+    pointed = "spec" + "".join(
+        f"[{step}]" if isinstance(step, int) else f".{step}" for step in [*steps, last]
+    )
     return Case(kind, what, spec, (field or pointed) if refused else "", only_api)
 
 
@@ -136,35 +191,89 @@ def _identities() -> Iterator[Case]:
     yield _case(kind, "another kind of subject", "subjects.2.kind", "Human")
     yield _case(kind, "a kind in small letters", "subjects.2.kind", "group")
     yield _case(kind, "a namespace that is none", "subjects.0.namespace", "Agents!")
-    yield _case(kind, "an account without its namespace", "subjects.0.namespace", GONE, field="spec.subjects[0]", only_api=True)
-    yield _case(kind, "a user with a namespace", "subjects.3.namespace", "x", field="spec.subjects[3]", only_api=True)
-    yield _case(kind, "a glob for accounts", "subjects.0.name", "ki*", field="spec.subjects[0]", only_api=True)
+    yield _case(
+        kind,
+        "an account without its namespace",
+        "subjects.0.namespace",
+        GONE,
+        field="spec.subjects[0]",
+        only_api=True,
+    )
+    yield _case(
+        kind,
+        "a user with a namespace",
+        "subjects.3.namespace",
+        "x",
+        field="spec.subjects[3]",
+        only_api=True,
+    )
+    yield _case(
+        kind,
+        "a glob for accounts",
+        "subjects.0.name",
+        "ki*",
+        field="spec.subjects[0]",
+        only_api=True,
+    )
     yield _case(kind, "no sponsor at all", "sponsors", [], field="spec", only_api=True)
-    yield _case(kind, "a sponsor twice", "sponsors", ["a", "a"], field="spec.sponsors[1]", only_api=True)
+    yield _case(
+        kind, "a sponsor twice", "sponsors", ["a", "a"], field="spec.sponsors[1]", only_api=True
+    )
     yield _case(kind, "an empty sponsor", "sponsors", [""], field="spec.sponsors[0]")
     yield _case(kind, "sponsors in one string", "sponsors", "alice")
     yield _case(kind, "another source of sponsors", "sponsorFrom", "Group")
-    yield _case(kind, "an extra key without a value", "subjects.3.extra", {"k": []}, field="spec.subjects[3].extra.k")
-    yield _case(kind, "257 subjects", "subjects", [{"kind": "Group", "name": str(n)} for n in range(257)])
-    yield _case(kind, "256 subjects", "subjects", [{"kind": "Group", "name": str(n)} for n in range(256)], refused=False)
+    yield _case(
+        kind,
+        "an extra key without a value",
+        "subjects.3.extra",
+        {"k": []},
+        field="spec.subjects[3].extra.k",
+    )
+    yield _case(
+        kind, "257 subjects", "subjects", [{"kind": "Group", "name": str(n)} for n in range(257)]
+    )
+    yield _case(
+        kind,
+        "256 subjects",
+        "subjects",
+        [{"kind": "Group", "name": str(n)} for n in range(256)],
+        refused=False,
+    )
 
 
 def _reviewers() -> Iterator[Case]:
     kind = "Reviewer"
     yield _case(kind, "no username", "usernames", [])
-    yield _case(kind, "a username twice", "usernames", ["a", "a"], field="spec.usernames[1]", only_api=True)
+    yield _case(
+        kind, "a username twice", "usernames", ["a", "a"], field="spec.usernames[1]", only_api=True
+    )
     yield _case(kind, "a username of 1025", "usernames.0", "x" * 1025)
     yield _case(kind, "a team with a space", "teams.0", "a b")
     yield _case(kind, "a key without a name", "keys.0.name", GONE)
-    yield _case(kind, "a key pasted as a block", "keys.0.publicKey", "ssh-ed25519 AAAA bob\r\n", refused=False)
-    yield _case(kind, "a key of PuTTY", "keys.0.publicKey", "---- BEGIN SSH2 PUBLIC KEY ----\nAAAA\n---- END SSH2 PUBLIC KEY ----\n")
+    yield _case(
+        kind,
+        "a key pasted as a block",
+        "keys.0.publicKey",
+        "ssh-ed25519 AAAA bob\r\n",
+        refused=False,
+    )
+    yield _case(
+        kind,
+        "a key of PuTTY",
+        "keys.0.publicKey",
+        "---- BEGIN SSH2 PUBLIC KEY ----\nAAAA\n---- END SSH2 PUBLIC KEY ----\n",
+    )
     yield _case(kind, "a blank behind a key's name", "keys.0.name", "laptop ")
     yield _case(kind, "an expiry without its time", "keys.0.notAfter", "2027-11-01")
     yield _case(kind, "an expiry in another zone", "keys.0.notAfter", "2027-11-01T00:00:00+01:00")
-    yield _case(kind, "a key of two lines", "keys.0.publicKey", "ssh-ed25519 AAAA\nssh-ed25519 BBBB")
+    yield _case(
+        kind, "a key of two lines", "keys.0.publicKey", "ssh-ed25519 AAAA\nssh-ed25519 BBBB"
+    )
     yield _case(kind, "a key of 5000", "keys.0.publicKey", "x" * 5000)
     yield _case(kind, "an expiry without a zone", "keys.0.notAfter", "2027-11-01T00:00:00")
-    yield _case(kind, "an expiry on the 31st of February", "keys.0.notAfter", "2027-02-31T00:00:00Z")
+    yield _case(
+        kind, "an expiry on the 31st of February", "keys.0.notAfter", "2027-02-31T00:00:00Z"
+    )
     yield _case(kind, "an expiry as a number", "keys.0.notAfter", 1)
     many = [{"name": f"k{number}", "publicKey": f"ssh-ed25519 {number}"} for number in range(17)]
     yield _case(kind, "sixteen new keys", "keys", many[:16], refused=False)
@@ -200,8 +309,20 @@ def _environments() -> Iterator[Case]:
     yield _case(kind, "kept for ever", "keepDeleted", "forever")
     yield _case(kind, "use within no time", "approvals.useWithin", "0h0m")
     yield _case(kind, "own work left out", "ownWork", GONE, refused=False)
-    yield _case(kind, "registration elsewhere", "registration", "Open", field="spec.registration", only_api=True)
-    yield _case(kind, "an operator of selectors that is none", "namespaces.selector.matchExpressions.0.operator", "Equals")
+    yield _case(
+        kind,
+        "registration elsewhere",
+        "registration",
+        "Open",
+        field="spec.registration",
+        only_api=True,
+    )
+    yield _case(
+        kind,
+        "an operator of selectors that is none",
+        "namespaces.selector.matchExpressions.0.operator",
+        "Equals",
+    )
     yield _case(
         kind,
         "In without values",
@@ -219,11 +340,22 @@ def _environments() -> Iterator[Case]:
         only_api=True,
     )
     yield _case(
-        kind, "labels that are no strings", "namespaces.selector.matchLabels", {"a": 1}, field="spec.namespaces.selector.matchLabels.a"
+        kind,
+        "labels that are no strings",
+        "namespaces.selector.matchLabels",
+        {"a": 1},
+        field="spec.namespaces.selector.matchLabels.a",
     )
     yield _case(kind, "a selector of another shape", "namespaces.selector.team", "payments")
     yield _case(kind, "everything selected", "namespaces.selector", {}, refused=False)
-    yield _case(kind, "excluded twice", "namespaces.exclude", ["a", "a"], field="spec.namespaces.exclude[1]", only_api=True)
+    yield _case(
+        kind,
+        "excluded twice",
+        "namespaces.exclude",
+        ["a", "a"],
+        field="spec.namespaces.exclude[1]",
+        only_api=True,
+    )
     yield _case(kind, "a wildcard resource", "resources.0.resource", "*")
     yield _case(kind, "a subresource", "resources.0.resource", "pods/log")
     yield _case(kind, "a resource without a group", "resources.0.group", GONE)
@@ -258,7 +390,9 @@ def _approvals() -> Iterator[Case]:
         yield _case(kind, f"with an empty {field}", field, "")
     yield _case(kind, "another verdict", "decision", "Maybe")
     yield _case(kind, "a comment of 1001", "comment", "x" * 1001)
-    yield _case(kind, "a comment of 1000 letters of two bytes", "comment", "é" * 1000, refused=False)
+    yield _case(
+        kind, "a comment of 1000 letters of two bytes", "comment", "é" * 1000, refused=False
+    )
     yield _case(kind, "a change request that is no name", "changeRequest", "../x")
     yield _case(kind, "a username for the reviewer", "reviewer", "bob@example.com")
     yield _case(kind, "a blank behind the reviewer", "reviewer", "bob ")

@@ -28,7 +28,9 @@ from tests.support.world import HandClock, MemoryApi
 
 NAMESPACE = "countersign"
 NAME = "countersign-webhook.countersign.svc"
-SERVED, AUTHORITY = (f"/api/v1/namespaces/{NAMESPACE}/secrets/countersign-webhook-{name}" for name in ("tls", "ca"))
+SERVED, AUTHORITY = (
+    f"/api/v1/namespaces/{NAMESPACE}/secrets/countersign-webhook-{name}" for name in ("tls", "ca")
+)
 ROUND = timedelta(seconds=5)
 LAG = timedelta(seconds=PROPAGATION * PERIOD) - ROUND
 """How late an API server may hear of a change."""
@@ -50,8 +52,14 @@ class Rotation:
         self.restart_operator()
 
     def restart_operator(self) -> None:
-        maker = OwnAuthority(self.api, namespace=NAMESPACE, name=NAME, life=self.life) if self.own else None
-        self.rollover = Rollover(self.api, self.clock, ChartRole(self.api), maker, self, namespace=NAMESPACE, name=NAME)
+        maker = (
+            OwnAuthority(self.api, namespace=NAMESPACE, name=NAME, life=self.life)
+            if self.own
+            else None
+        )
+        self.rollover = Rollover(
+            self.api, self.clock, ChartRole(self.api), maker, self, namespace=NAMESPACE, name=NAME
+        )
 
     def certificate(self, ends: float) -> None:
         """The `CertificateMeter`."""
@@ -63,7 +71,10 @@ class Rotation:
         if bundle is not None and (not self.bundles or self.bundles[-1][1] != bundle):
             self.bundles.append((self.clock.now(), bundle))
             entry = {"clientConfig": {"caBundle": base64.b64encode(bundle).decode()}}
-            self.api.objects[CONFIGURATION] = {"metadata": {"name": "countersign"}, "webhooks": [entry, entry]}
+            self.api.objects[CONFIGURATION] = {
+                "metadata": {"name": "countersign"},
+                "webhooks": [entry, entry],
+            }
 
     def condition(self) -> Condition:
         return self.rollover.condition(environment("default"))
@@ -78,7 +89,10 @@ class Rotation:
     def trusted(self, lag: timedelta = timedelta()) -> Sequence[x509.Certificate]:
         """By an API server that hears of everything `lag` later."""
         moment = self.clock.now() - lag
-        bundle = next((bundle for since, bundle in reversed(self.bundles) if since <= moment), self.bundles[0][1])
+        bundle = next(
+            (bundle for since, bundle in reversed(self.bundles) if since <= moment),
+            self.bundles[0][1],
+        )
         return x509.load_pem_x509_certificates(bundle)
 
     def failures(self, replicas: Sequence[ServingCertificate]) -> list[str]:
@@ -90,7 +104,11 @@ class Rotation:
                 self._shown[replica._serving] = shaken(replica.context)
         failures = []
         for lag in (timedelta(), LAG):
-            builder = verification.PolicyBuilder().store(verification.Store(list(self.trusted(lag)))).time(self.clock.now())
+            builder = (
+                verification.PolicyBuilder()
+                .store(verification.Store(list(self.trusted(lag))))
+                .time(self.clock.now())
+            )
             for shown in {self._shown[replica._serving] for replica in replicas}:
                 try:
                     builder.build_server_verifier(x509.DNSName(NAME)).verify(shown, [])
@@ -120,7 +138,9 @@ def shaken(server: ssl.SSLContext) -> x509.Certificate:
     """
     client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     client.check_hostname, client.verify_mode = False, ssl.CERT_NONE
-    return x509.load_der_x509_certificate(handshake(client, server).getpeercert(binary_form=True) or b"")
+    return x509.load_der_x509_certificate(
+        handshake(client, server).getpeercert(binary_form=True) or b""
+    )
 
 
 def handshake(client: ssl.SSLContext, server: ssl.SSLContext) -> ssl.SSLObject:

@@ -8,7 +8,13 @@ from dataclasses import dataclass
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from tests.support.authenticator import SoftwareAuthenticator, Sshsig, public_line, signed_data, ssh_string
+from tests.support.authenticator import (
+    SoftwareAuthenticator,
+    Sshsig,
+    public_line,
+    signed_data,
+    ssh_string,
+)
 
 _TYPE = "ssh-ed25519"
 
@@ -25,7 +31,9 @@ class SoftwareKey:
 
     @property
     def blob(self) -> bytes:
-        return ssh_string(_TYPE) + ssh_string(self.private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw))
+        return ssh_string(_TYPE) + ssh_string(
+            self.private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+        )
 
     @property
     def public_key(self) -> str:

@@ -22,13 +22,21 @@ PAYMENTS = "delete-namespace-payments-00000000"
 """The name of `change_request()`."""
 
 
-def looked_at(use: str = "Unused", words: str = "nothing runs", *, lost: str = "", **review: Any) -> Json:
+def looked_at(
+    use: str = "Unused", words: str = "nothing runs", *, lost: str = "", **review: Any
+) -> Json:
     """The status of a deletion that the operator has looked at.
 
     By default it is harmless: unused, and all of it comes back.
     """
-    kept = "Kept for 7d after the deletion: every object in it." + (f" Lost for good: {lost}." if lost else "")
-    return {"losses": [], "kept": kept, "review": {"at": "2026-11-22T12:00:00Z", "use": use, "inUse": words, **review}}
+    kept = "Kept for 7d after the deletion: every object in it." + (
+        f" Lost for good: {lost}." if lost else ""
+    )
+    return {
+        "losses": [],
+        "kept": kept,
+        "review": {"at": "2026-11-22T12:00:00Z", "use": use, "inUse": words, **review},
+    }
 
 
 class Desk(FakeKubectl):
@@ -63,7 +71,13 @@ class Desk(FakeKubectl):
         approval = parse_approval(document)
         approval = replace(approval, meta=replace(approval.meta, created=NOW + MINUTE))
         try:
-            check(approval, self.requests.get(approval.change_request), UserInfo(self.username), self.snapshot(), NOW + MINUTE)
+            check(
+                approval,
+                self.requests.get(approval.change_request),
+                UserInfo(self.username),
+                self.snapshot(),
+                NOW + MINUTE,
+            )
         except ApprovalRefused as refused:
             raise KubectlError(str(refused), f"Error from server (Forbidden): {refused}") from None
         stored = super().write(verb, document, *arguments)
@@ -72,7 +86,11 @@ class Desk(FakeKubectl):
         return stored
 
     def snapshot(self) -> Any:
-        people = [parse_reviewer(document) for (kind, _, _), document in self.objects.items() if kind == "reviewers"]
+        people = [
+            parse_reviewer(document)
+            for (kind, _, _), document in self.objects.items()
+            if kind == "reviewers"
+        ]
         return snapshot(*self.requests.values(), *self.approvals, *people)
 
     def write_status(self) -> None:
@@ -92,18 +110,34 @@ class Desk(FakeKubectl):
 def asked(name: str, number: int, **fields: Any) -> ChangeRequest:
     """The deletion of this namespace by kiro."""
     target = Target("", "v1", "namespaces", name, uid=f"uid-of-{name}")
-    return change_request(**{"target": target, "meta": Meta(f"delete-namespace-{name}-{number:08x}", created=NOW), **fields})
+    return change_request(
+        **{
+            "target": target,
+            "meta": Meta(f"delete-namespace-{name}-{number:08x}", created=NOW),
+            **fields,
+        }
+    )
 
 
 def reviewer(name: str) -> Json:
-    spec = {"usernames": [f"{name}@example.com"], "keys": [{"name": "laptop", "publicKey": key_of(name).public_key}]}
-    return {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "Reviewer", "metadata": {"name": name}, "spec": spec}
+    spec = {
+        "usernames": [f"{name}@example.com"],
+        "keys": [{"name": "laptop", "publicKey": key_of(name).public_key}],
+    }
+    return {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "Reviewer",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
 
 
 def key_file(folder: Path, name: str) -> Path:
     """Both halves of a person's key, as ssh-keygen writes them."""
     file = folder / f"id_{name}"
     file.touch(mode=0o600)
-    file.write_bytes(key_of(name).private.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()))
+    file.write_bytes(
+        key_of(name).private.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
+    )
     file.with_suffix(".pub").write_text(key_of(name).public_key)
     return file

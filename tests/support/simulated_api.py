@@ -83,7 +83,9 @@ class SimulatedApi:
         headers: Mapping[str, str] | None = None,
         breaks_off: bool = False,
     ) -> None:
-        self.canned.append(Canned(pattern, status, body, times, content_type, headers or {}, breaks_off))
+        self.canned.append(
+            Canned(pattern, status, body, times, content_type, headers or {}, breaks_off)
+        )
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
         raw = await request.read()
@@ -103,13 +105,20 @@ class SimulatedApi:
                 each.times -= 1
                 body = each.body if isinstance(each.body, bytes) else json.dumps(each.body).encode()
                 if each.breaks_off:
-                    broken = web.StreamResponse(status=each.status, headers={"Content-Length": str(len(body) + 1)})
+                    broken = web.StreamResponse(
+                        status=each.status, headers={"Content-Length": str(len(body) + 1)}
+                    )
                     await broken.prepare(request)
                     await broken.write(body)
                     if request.transport is not None:
                         request.transport.close()
                     return broken
-                return web.Response(status=each.status, body=body, content_type=each.content_type, headers=each.headers)
+                return web.Response(
+                    status=each.status,
+                    body=body,
+                    content_type=each.content_type,
+                    headers=each.headers,
+                )
         if self.delay:
             await asyncio.sleep(self.delay)
         if request.query.get("watch") == "true":
@@ -121,8 +130,14 @@ class SimulatedApi:
         api = MemoryApi(world=self.world)
         try:
             if request.method == "POST":
-                return web.json_response(await api.create(request.path, json.loads(raw)), status=201)
-            return web.json_response(await api.get(request.path, query=dict(request.query), accept=request.headers["Accept"]))
+                return web.json_response(
+                    await api.create(request.path, json.loads(raw)), status=201
+                )
+            return web.json_response(
+                await api.get(
+                    request.path, query=dict(request.query), accept=request.headers["Accept"]
+                )
+            )
         except ApiError as error:
             return _failure(error.status, str(error))
 
@@ -133,7 +148,16 @@ class SimulatedApi:
         loop = asyncio.get_running_loop()
         ends = loop.time() + float(request.query["timeoutSeconds"])
         if since < self.forgets:
-            await _say(response, "ERROR", {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"})
+            await _say(
+                response,
+                "ERROR",
+                {
+                    "kind": "Status",
+                    "code": 410,
+                    "reason": "Expired",
+                    "message": "too old resource version",
+                },
+            )
             return response
         while loop.time() < ends and not over.is_set():
             if cut.is_set():
@@ -148,7 +172,9 @@ class SimulatedApi:
                     await _say(response, kind, document)
             await asyncio.sleep(0.005)
         if not self.silent:
-            await _say(response, "BOOKMARK", {"metadata": {"resourceVersion": str(self.world.latest)}})
+            await _say(
+                response, "BOOKMARK", {"metadata": {"resourceVersion": str(self.world.latest)}}
+            )
         return response
 
 
@@ -157,7 +183,13 @@ async def _say(response: web.StreamResponse, kind: str, document: Json) -> None:
 
 
 def _failure(code: int, message: str) -> web.Response:
-    status = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "code": code}
+    status = {
+        "kind": "Status",
+        "apiVersion": "v1",
+        "status": "Failure",
+        "message": message,
+        "code": code,
+    }
     return web.json_response(status, status=code)
 
 

@@ -31,7 +31,10 @@ ACCEPTED: Final[Mapping[str, tuple[str, ...]]] = {
 }
 REFUSED: Final[Mapping[str, tuple[str, ...]]] = {"rsa-2048": (), "dsa": ("-t", "dsa")}
 # The largest below 2**1536 and 2**1024.
-_PRIMES: Final[Mapping[str, tuple[int, int]]] = {"rsa-3072": (2**1536 - 3453, 2**1536 - 4977), "rsa-2048": (2**1024 - 105, 2**1024 - 179)}
+_PRIMES: Final[Mapping[str, tuple[int, int]]] = {
+    "rsa-3072": (2**1536 - 3453, 2**1536 - 4977),
+    "rsa-2048": (2**1024 - 105, 2**1024 - 179),
+}
 
 
 @dataclass(frozen=True)
@@ -43,7 +46,17 @@ class KeyPair:
 
     def sign(self, message: bytes, namespace: str, hash_algorithm: str = "sha512") -> str:
         """`ssh-keygen -Y sign`: the armored signature, as it stands in a .sig file."""
-        done = _run("-Y", "sign", "-n", namespace, "-O", f"hashalg={hash_algorithm}", "-f", str(self.path), stdin=message)
+        done = _run(
+            "-Y",
+            "sign",
+            "-n",
+            namespace,
+            "-O",
+            f"hashalg={hash_algorithm}",
+            "-f",
+            str(self.path),
+            stdin=message,
+        )
         return _output(done)
 
 
@@ -66,7 +79,9 @@ def make_pair(path: Path, *arguments: str) -> KeyPair:
 def _of_primes(path: Path, p: int, q: int) -> KeyPair:
     d = rsa.rsa_recover_private_exponent(65537, p, q)
     halves = (rsa.rsa_crt_dmp1(d, p), rsa.rsa_crt_dmq1(d, q), rsa.rsa_crt_iqmp(p, q))
-    key = rsa.RSAPrivateNumbers(p, q, d, *halves, rsa.RSAPublicNumbers(65537, p * q)).private_key(unsafe_skip_rsa_key_validation=True)
+    key = rsa.RSAPrivateNumbers(p, q, d, *halves, rsa.RSAPublicNumbers(65537, p * q)).private_key(
+        unsafe_skip_rsa_key_validation=True
+    )
     path.touch(mode=0o600)
     path.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()))
     return KeyPair(path, _output(_run("-y", "-f", str(path))))
@@ -86,7 +101,18 @@ def verifies(public_key: str, message: bytes, armored: str, namespace: str) -> b
         allowed, signature = Path(name, "allowed_signers"), Path(name, "signature")
         allowed.write_text(f"{PRINCIPAL} {public_key.strip()}\n")
         signature.write_bytes(armored.encode("utf-8", "surrogatepass"))
-        arguments = ("-Y", "verify", "-f", str(allowed), "-I", PRINCIPAL, "-n", namespace, "-s", str(signature))
+        arguments = (
+            "-Y",
+            "verify",
+            "-f",
+            str(allowed),
+            "-I",
+            PRINCIPAL,
+            "-n",
+            namespace,
+            "-s",
+            str(signature),
+        )
         return _run(*arguments, stdin=message).returncode == 0
 
 
@@ -97,7 +123,9 @@ def fingerprints(public_keys: Iterable[str]) -> list[str]:
     with tempfile.NamedTemporaryFile("w", dir=folder(), suffix=".pub") as file:
         file.writelines(f"{line.strip()}\n" for line in public_keys)
         file.flush()
-        return [line.split()[1] for line in _run("-l", "-f", file.name).stdout.decode().splitlines()]
+        return [
+            line.split()[1] for line in _run("-l", "-f", file.name).stdout.decode().splitlines()
+        ]
 
 
 @cache
@@ -113,7 +141,14 @@ def _run(*arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[byt
     assert program is not None, "these tests need ssh-keygen: install the OpenSSH client"
     # No agent and no configuration of the person who runs the tests.
     environment = {"PATH": os.environ["PATH"], "HOME": str(folder()), "LC_ALL": "C"}
-    return subprocess.run([program, *arguments], input=stdin, capture_output=True, env=environment, check=False, timeout=60)
+    return subprocess.run(
+        [program, *arguments],
+        input=stdin,
+        capture_output=True,
+        env=environment,
+        check=False,
+        timeout=60,
+    )
 
 
 def _output(done: subprocess.CompletedProcess[bytes]) -> str:

@@ -73,7 +73,11 @@ class ScriptedService:
             case "badaudit":
                 return Answer(allowed=True, reason=Reason.NOT_HELD, audit={"not/a/key": "v"})
             case "deadline":
-                return Answer(allowed=False, reason=Reason.PENDING, message=f"{deadline - SystemClock().monotonic():.1f}")
+                return Answer(
+                    allowed=False,
+                    reason=Reason.PENDING,
+                    message=f"{deadline - SystemClock().monotonic():.1f}",
+                )
             case _:
                 pass
         return Answer(allowed=False, reason=Reason.PENDING, message=f"held: {request.name}")
@@ -92,7 +96,11 @@ class ScriptedAuthorizer:
             case "broken":
                 raise RuntimeError("a bug")
             case _:
-                return Deny(Ground.IMPERSONATION, "no") if access.verb == "impersonate" else NoOpinion(Ground.ORDINARY)
+                return (
+                    Deny(Ground.IMPERSONATION, "no")
+                    if access.verb == "impersonate"
+                    else NoOpinion(Ground.ORDINARY)
+                )
 
 
 class Webhook:
@@ -101,16 +109,26 @@ class Webhook:
     `access`: whether /authorize is served.
     """
 
-    def __init__(self, *, access: bool = False, client_authorities: str = "", **options: Any) -> None:
-        of_server = {name: options.pop(name) for name in ("drain", "idle", "most") if name in options}
+    def __init__(
+        self, *, access: bool = False, client_authorities: str = "", **options: Any
+    ) -> None:
+        of_server = {
+            name: options.pop(name) for name in ("drain", "idle", "most") if name in options
+        }
         self.authority = Authority()
         metrics, self._api = PrometheusMetrics(version="test"), MemoryApi()
         self._certificate = ServingCertificate(
-            self._api, SystemClock(), namespace="countersign", name="localhost", client_authorities=client_authorities
+            self._api,
+            SystemClock(),
+            namespace="countersign",
+            name="localhost",
+            client_authorities=client_authorities,
         )
         counters = AccessCounters(metrics.registry)
         others = {PATH: (counters, authorizing(ScriptedAuthorizer(), counters))} if access else {}
-        app = application(ScriptedService(), metrics, ready=[self._certificate.ready], others=others, **options)
+        app = application(
+            ScriptedService(), metrics, ready=[self._certificate.ready], others=others, **options
+        )
         self.web = Server(app, self._certificate.context, **of_server)
         self.listening = socket.create_server(("127.0.0.1", 0))
         self.port: int = self.listening.getsockname()[1]
@@ -120,7 +138,10 @@ class Webhook:
         """Put a pair into the Secret, and have it read."""
         if pair is not None:
             parts = {"tls.crt": pair.chain, "tls.key": pair.key, "ca.crt": pair.authority}
-            self._api.world.put(SECRET, {"data": {name: base64.b64encode(part).decode() for name, part in parts.items()}})
+            self._api.world.put(
+                SECRET,
+                {"data": {name: base64.b64encode(part).decode() for name, part in parts.items()}},
+            )
         asyncio.run(self._certificate.refresh())
 
     def run(self) -> None:
@@ -139,7 +160,9 @@ class Webhook:
         return ssl.create_default_context(cadata=self.authority.pem.decode())
 
     def client(self, context: ssl.SSLContext | None = None) -> http.client.HTTPSConnection:
-        return http.client.HTTPSConnection("127.0.0.1", self.port, context=context or self.trusting(), timeout=10)
+        return http.client.HTTPSConnection(
+            "127.0.0.1", self.port, context=context or self.trusting(), timeout=10
+        )
 
     def silent(self) -> socket.socket:
         """A connection on which nothing was said yet, not even TLS."""
@@ -152,7 +175,13 @@ class Webhook:
         self._open[-1] = wrapped
         return wrapped
 
-    def ask(self, method: str, path: str, body: bytes | None = None, context: ssl.SSLContext | None = None) -> tuple[int, str]:
+    def ask(
+        self,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        context: ssl.SSLContext | None = None,
+    ) -> tuple[int, str]:
         client = self.client(context)
         try:
             client.request(method, path, body)

@@ -58,7 +58,9 @@ class World:
         }
         if old is not None and old.get("spec") != document.get("spec"):
             metadata["generation"] += 1
-        return self._tell("ADDED" if old is None else "MODIFIED", path, {**document, "metadata": metadata})
+        return self._tell(
+            "ADDED" if old is None else "MODIFIED", path, {**document, "metadata": metadata}
+        )
 
     def drop(self, path: str) -> None:
         self._tell("DELETED", path, self.objects[path])
@@ -84,9 +86,18 @@ class World:
         marks = {mark: dict(parts.pop(mark)) for mark in ("labels", "annotations") if mark in parts}
         if plural == "namespaces":
             parts = {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}, **parts}
-        return self.put(path, {**head(plural), "metadata": {**({"namespace": namespace} if namespace else {}), **marks}, **parts})
+        return self.put(
+            path,
+            {
+                **head(plural),
+                "metadata": {**({"namespace": namespace} if namespace else {}), **marks},
+                **parts,
+            },
+        )
 
-    def update(self, plural: str, name: str, change: Callable[[Json], object], *, namespace: str = "") -> Json:
+    def update(
+        self, plural: str, name: str, change: Callable[[Json], object], *, namespace: str = ""
+    ) -> Json:
         path = path_of(plural, name, namespace=namespace)
         document = _copy(self.objects[path])
         change(document)
@@ -108,22 +119,37 @@ class World:
 
     def within(self, collection: str) -> list[Json]:
         if "/namespaces/" in collection:
-            return [document for path, document in self.objects.items() if path.rpartition("/")[0] == collection]
+            return [
+                document
+                for path, document in self.objects.items()
+                if path.rpartition("/")[0] == collection
+            ]
         root, _, plural = collection.rpartition("/")
-        return [document for path, document in self.objects.items() if path.startswith(root) and path.split("/")[-2] == plural]
+        return [
+            document
+            for path, document in self.objects.items()
+            if path.startswith(root) and path.split("/")[-2] == plural
+        ]
 
     def requests(self) -> list[ChangeRequest]:
-        return [parse_change_request(parse(json.dumps(document))) for document in self.listed("changerequests")]
+        return [
+            parse_change_request(parse(json.dumps(document)))
+            for document in self.listed("changerequests")
+        ]
 
     def snapshot(self) -> Snapshot:
         return Memory(self).snapshot()
 
     # ── what the API server would send to the webhook ──
 
-    def deletion(self, user: UserInfo, plural: str, name: str, *, namespace: str = "", dry_run: bool = False) -> Request:
+    def deletion(
+        self, user: UserInfo, plural: str, name: str, *, namespace: str = "", dry_run: bool = False
+    ) -> Request:
         old = self.objects[path_of(plural, name, namespace=namespace)]
         home = name if plural == "namespaces" else namespace
-        return self.review(user, Operation.DELETE, plural, name, namespace=home, old=old, dry_run=dry_run)
+        return self.review(
+            user, Operation.DELETE, plural, name, namespace=home, old=old, dry_run=dry_run
+        )
 
     def review(
         self,
@@ -187,7 +213,9 @@ class Memory:
 
     def __init__(self, world: World) -> None:
         self.unable = ""
-        self.documents: dict[str, dict[str, Json]] = {plural: {} for plural in ClusterStore.plurals()}
+        self.documents: dict[str, dict[str, Json]] = {
+            plural: {} for plural in ClusterStore.plurals()
+        }
         self._world = world
         self._store = ClusterStore("prod-eu-1")
         self._heard = dict.fromkeys(ClusterStore.plurals(), len(world.events))
@@ -255,7 +283,12 @@ class MemoryApi:
         return [call for call in self.calls if call[0] != "GET"]
 
     async def get(
-        self, path: str, *, query: Mapping[str, str] | None = None, accept: str = "application/json", timeout: float = 10
+        self,
+        path: str,
+        *,
+        query: Mapping[str, str] | None = None,
+        accept: str = "application/json",
+        timeout: float = 10,
     ) -> JsonObject:
         self._called("GET", path, timeout)
         if answer := self.answers.get(path.rpartition("/")[2]):
@@ -268,7 +301,12 @@ class MemoryApi:
         return document
 
     async def parts(
-        self, path: str, *, accept: str = "application/json", timeout: float = 10, cached: bool = False
+        self,
+        path: str,
+        *,
+        accept: str = "application/json",
+        timeout: float = 10,
+        cached: bool = False,
     ) -> AsyncGenerator[Part, None]:
         page = await self.get(path, accept=accept, timeout=timeout)
         if cached and self.cache:
@@ -291,7 +329,14 @@ class MemoryApi:
             raise ConflictError(409, f"{path} has been modified")
         return self._store(path, _copy(body))
 
-    async def patch(self, path: str, body: Any, *, content_type: str = "application/merge-patch+json", timeout: float = 10) -> JsonObject:
+    async def patch(
+        self,
+        path: str,
+        body: Any,
+        *,
+        content_type: str = "application/merge-patch+json",
+        timeout: float = 10,
+    ) -> JsonObject:
         self._called("PATCH", path, timeout)
         where = path.removesuffix("/status")
         document = _copy(self._live(where))
@@ -303,7 +348,9 @@ class MemoryApi:
         version = document["metadata"]["resourceVersion"]
         if body.get("metadata", {}).get("resourceVersion", version) != version:
             raise ConflictError(409, f"{path} has been modified")
-        return self._store(where, _merged(document, {"status": body["status"]} if path != where else body))
+        return self._store(
+            where, _merged(document, {"status": body["status"]} if path != where else body)
+        )
 
     async def dry_patch(self, path: str, *, timeout: float = 10) -> Sequence[str]:
         """A webhook that is asked says `warnings`."""
@@ -337,7 +384,10 @@ class MemoryApi:
         self.policy(path, document)
         live = self.objects.get(path)
         if live is not None:
-            kept = {key: live["metadata"][key] for key in ("uid", "resourceVersion", "creationTimestamp", "generation")}
+            kept = {
+                key: live["metadata"][key]
+                for key in ("uid", "resourceVersion", "creationTimestamp", "generation")
+            }
             document["metadata"] |= kept
             if document == live:
                 return _copy(live)
@@ -355,12 +405,22 @@ class MemoryApi:
             items = [item for item in items if reduce(getitem, path.split("."), item) == value]
         begin = int(query.get("continue", "0"))
         end = begin + (int(query.get("limit", "0")) or len(items))
-        more = {"continue": str(end), "remainingItemCount": len(items) - end} if len(items) > end else {}
+        more = (
+            {"continue": str(end), "remainingItemCount": len(items) - end}
+            if len(items) > end
+            else {}
+        )
         items = items[begin:end]
         if "as=PartialObjectMetadataList" in accept:
             items = [{"metadata": item["metadata"]} for item in items]
         page: JsonObject = parse(
-            json.dumps({"kind": "List", "metadata": {"resourceVersion": str(self.world.latest), **more}, "items": items})
+            json.dumps(
+                {
+                    "kind": "List",
+                    "metadata": {"resourceVersion": str(self.world.latest), **more},
+                    "items": items,
+                }
+            )
         )
         return page
 
@@ -368,9 +428,17 @@ class MemoryApi:
 def _served(path: str) -> Json | None:
     """What discovery says of all groups, or of a version of one."""
     if path == "/apis":
-        return {"groups": [{"name": each.partition("/")[0], "versions": [{"groupVersion": each}]} for each in sorted({*VERSIONS.values()})]}
+        return {
+            "groups": [
+                {"name": each.partition("/")[0], "versions": [{"groupVersion": each}]}
+                for each in sorted({*VERSIONS.values()})
+            ]
+        }
     kinds = [plural for plural, version in VERSIONS.items() if path == f"/apis/{version}"]
-    resources = [{"name": plural, "kind": KINDS.get(plural, "Thing"), "namespaced": plural not in OURS} for plural in kinds]
+    resources = [
+        {"name": plural, "kind": KINDS.get(plural, "Thing"), "namespaced": plural not in OURS}
+        for plural in kinds
+    ]
     return {"resources": resources} if kinds else None
 
 

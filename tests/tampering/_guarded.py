@@ -42,7 +42,11 @@ class Cluster:
 
     def __init__(self, *, mutating: bool = True, pause: float = 0.0) -> None:
         served = [{"name": name} for name in (COLLECTIONS if mutating else COLLECTIONS[:3])]
-        self.api = MemoryApi((API, {"resources": served}), ("/apis", {"groups": []}), (ROLE, {"metadata": {"uid": "role"}}))
+        self.api = MemoryApi(
+            (API, {"resources": served}),
+            ("/apis", {"groups": []}),
+            (ROLE, {"metadata": {"uid": "role"}}),
+        )
         self.api.policy = defaulted
         self.clock = HandClock(self.api.world)
         self.told: list[tuple[str, str]] = []
@@ -52,13 +56,17 @@ class Cluster:
         self.reviewers: list[Reviewer] = []
         self.keeper = self.new_keeper()
 
-    def new_keeper(self, profile: Profile = Profile.STANDARD, owners: tuple[str, ...] = ()) -> CompiledGuards:
+    def new_keeper(
+        self, profile: Profile = Profile.STANDARD, owners: tuple[str, ...] = ()
+    ) -> CompiledGuards:
         def told(repair: Repair) -> None:
             self.repairs.append(repair)
             self.told.append((repair.name, repair.what.value))
 
         self.watches = HandWatches()  # of a process before nobody hears
-        self.writer = GuardKeeper(self.api, self.clock, self.watches, told=told, wake=self._wake, pause=self.pause)
+        self.writer = GuardKeeper(
+            self.api, self.clock, self.watches, told=told, wake=self._wake, pause=self.pause
+        )
         return CompiledGuards(
             self.api,
             self.clock,
@@ -78,10 +86,19 @@ class Cluster:
         return AT_LEAST
 
     async def keep(self, *names: str, bundle: bytes = b"PEM", **options: Any) -> tuple[str, ...]:
-        return await self.keeper.keep([identity(name) for name in names or ("kiro",)], [environment(**options)], self.reviewers, bundle)
+        return await self.keeper.keep(
+            [identity(name) for name in names or ("kiro",)],
+            [environment(**options)],
+            self.reviewers,
+            bundle,
+        )
 
     def guards(self) -> dict[str, Any]:
-        return {path: copy.deepcopy(tree) for path, tree in self.api.objects.items() if path.startswith(f"{API}/")}
+        return {
+            path: copy.deepcopy(tree)
+            for path, tree in self.api.objects.items()
+            if path.startswith(f"{API}/")
+        }
 
     def tamper(self, path: str, how: Callable[[Any], object]) -> None:
         """As anybody would: the write gives the object a new version."""
@@ -90,7 +107,11 @@ class Cluster:
         self.api.world.put(path, tree)
 
     async def event(self, path: str, kind: str = "MODIFIED") -> None:
-        await self.hear(kind, path, self.api.objects.get(path) or {"metadata": {"name": path.rpartition("/")[2]}})
+        await self.hear(
+            kind,
+            path,
+            self.api.objects.get(path) or {"metadata": {"name": path.rpartition("/")[2]}},
+        )
 
     async def hear(self, kind: str, path: str, document: JsonObject) -> None:
         self.watches.tell(path.rpartition("/")[0], kind, copy.deepcopy(document))

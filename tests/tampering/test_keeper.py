@@ -15,7 +15,15 @@ from countersign.tampering.frame import NOT_AS_WRITTEN
 from countersign.tampering.keeper import form
 from tests.support.objects import environment
 from tests.support.operator import ROLE
-from tests.tampering._guarded import API, COLLECTIONS, CONFIGURATION, POLICIES, Cluster, defaulted, emptied
+from tests.tampering._guarded import (
+    API,
+    COLLECTIONS,
+    CONFIGURATION,
+    POLICIES,
+    Cluster,
+    defaulted,
+    emptied,
+)
 
 
 class TestPuttingInForce:
@@ -23,7 +31,10 @@ class TestPuttingInForce:
         world = Cluster()
         assert await world.keep() == ()
         posted = [path for verb, path in world.api.calls if verb == "POST"]
-        assert list(world.guards())[-3:-1] == [f"{POLICIES}/countersign-guards", f"{POLICIES}/countersign-guards-2"]
+        assert list(world.guards())[-3:-1] == [
+            f"{POLICIES}/countersign-guards",
+            f"{POLICIES}/countersign-guards-2",
+        ]
         assert posted[-1].endswith("/validatingwebhookconfigurations")
         owners = {tree["metadata"]["ownerReferences"][0]["uid"] for tree in world.guards().values()}
         assert owners == {"role"}
@@ -34,8 +45,14 @@ class TestPuttingInForce:
 
     async def test_only_what_is_new_is_written(self, world):
         await world.keep(bundle=b"ANOTHER")
-        written = [("PATCH", f"{POLICIES}/countersign-guards"), ("PATCH", f"{POLICIES}/countersign-guards-2"), ("PATCH", CONFIGURATION)]
-        assert world.api.writes() == written, "the guards of the guards first: they demand it to the letter"
+        written = [
+            ("PATCH", f"{POLICIES}/countersign-guards"),
+            ("PATCH", f"{POLICIES}/countersign-guards-2"),
+            ("PATCH", CONFIGURATION),
+        ]
+        assert world.api.writes() == written, (
+            "the guards of the guards first: they demand it to the letter"
+        )
 
     async def test_a_new_reviewer_is_compiled(self, world):
         await world.keep()
@@ -45,7 +62,9 @@ class TestPuttingInForce:
         assert "bob@example.com" in str(world.guards()[f"{POLICIES}/countersign-agent-tokens"])
 
     async def test_what_was_seen_to_own_data_is_compiled(self, world):
-        world.observed = Observed(objects=frozenset({(GroupResource("", "configmaps"), "the-owner")}))
+        world.observed = Observed(
+            objects=frozenset({(GroupResource("", "configmaps"), "the-owner")})
+        )
         await world.keep()
         assert world.api.writes()[-1] == ("PATCH", CONFIGURATION)
         assert "the-owner" in str(world.guards()[CONFIGURATION]["webhooks"][0]["matchConditions"])
@@ -55,17 +74,35 @@ class TestPuttingInForce:
         world.tamper(CONFIGURATION, emptied)
         world.keeper = world.new_keeper()
         await world.keep()
-        assert {path: form(tree) for path, tree in world.guards().items()} == {path: form(tree) for path, tree in whole.items()}
+        assert {path: form(tree) for path, tree in world.guards().items()} == {
+            path: form(tree) for path, tree in whole.items()
+        }
 
     async def test_guards_that_are_wanted_no_more_go_and_only_those_of_ours(self, world):
         mine = world.api.objects[f"{POLICIES}/countersign-label"]
-        stranger = {**copy.deepcopy(mine), "metadata": {**mine["metadata"], "name": "countersign-x", "ownerReferences": []}}
+        stranger = {
+            **copy.deepcopy(mine),
+            "metadata": {**mine["metadata"], "name": "countersign-x", "ownerReferences": []},
+        }
         world.api.objects[f"{POLICIES}/countersign-x"] = stranger
         await world.hear_all()
         await world.keeper.keep([], [environment()], [], b"PEM")
         left = {path.rpartition("/")[2] for path in world.guards()}
-        for_everybody = ("guards", "guards-2", "kept", "label", "label-1", "label-2", "leaving", "records")
-        assert left == {"countersign", *(f"countersign-{name}" for name in for_everybody), "countersign-x"}
+        for_everybody = (
+            "guards",
+            "guards-2",
+            "kept",
+            "label",
+            "label-1",
+            "label-2",
+            "leaving",
+            "records",
+        )
+        assert left == {
+            "countersign",
+            *(f"countersign-{name}" for name in for_everybody),
+            "countersign-x",
+        }
 
     async def test_below_1_36_without_mutating_policies(self):
         world = Cluster(mutating=False)
@@ -89,17 +126,37 @@ class TestPuttingInForce:
 
         async def allowed():
             await world.keep()
-            owners = next(each for each in world.guards()[f"{POLICIES}/countersign-label"]["spec"]["variables"] if each["name"] == "owners")
+            owners = next(
+                each
+                for each in world.guards()[f"{POLICIES}/countersign-label"]["spec"]["variables"]
+                if each["name"] == "owners"
+            )
             return set(re.findall(r'"([^"]*/[^"]*/[^"]*)"', owners["expression"]))
 
         assert await allowed() == set()
-        served = {"capsule.clastix.io/v1beta2": "Tenant", "example.com/v1": "Team", "example.com/v2": "Other", "kubeflow.org/v1": "Profile"}
+        served = {
+            "capsule.clastix.io/v1beta2": "Tenant",
+            "example.com/v1": "Team",
+            "example.com/v2": "Other",
+            "kubeflow.org/v1": "Profile",
+        }
         groups = {version.partition("/")[0] for version in served}
-        versions = {group: [{"groupVersion": each} for each in served if each.startswith(group)] for group in groups}
-        world.api.objects["/apis"]["groups"] = [{"name": group, "versions": versions[group]} for group in sorted(groups)]
+        versions = {
+            group: [{"groupVersion": each} for each in served if each.startswith(group)]
+            for group in groups
+        }
+        world.api.objects["/apis"]["groups"] = [
+            {"name": group, "versions": versions[group]} for group in sorted(groups)
+        ]
         for version, kind in served.items():
-            world.api.world.put(f"/apis/{version}", {"resources": [{"name": f"{kind.lower()}s", "kind": kind}]})
-        assert await allowed() == {"capsule.clastix.io/v1beta2/Tenant", "example.com/v1/Team", "kubeflow.org/v1/Profile"}
+            world.api.world.put(
+                f"/apis/{version}", {"resources": [{"name": f"{kind.lower()}s", "kind": kind}]}
+            )
+        assert await allowed() == {
+            "capsule.clastix.io/v1beta2/Tenant",
+            "example.com/v1/Team",
+            "kubeflow.org/v1/Profile",
+        }
         world.api.failing["GET", "/apis/kubeflow.org/v1"] = ApiError(503, "down")
         assert await allowed() == {"capsule.clastix.io/v1beta2/Tenant", "example.com/v1/Team"}, (
             "an API server that is down keeps no guard back"
@@ -117,7 +174,10 @@ def refusing(times):
 
     def policy(path, document):
         if path == CONFIGURATION and next(left, None) is not None:
-            raise ApiError(403, f"ValidatingAdmissionPolicy 'countersign-guards' denied request: {NOT_AS_WRITTEN}")
+            raise ApiError(
+                403,
+                f"ValidatingAdmissionPolicy 'countersign-guards' denied request: {NOT_AS_WRITTEN}",
+            )
         defaulted(path, document)
 
     world.api.policy = policy
@@ -156,14 +216,21 @@ class TestWhileItsReturnIsRefused:
     def refuse(world):
         def policy(path, document):
             if path == CONFIGURATION:
-                raise ApiError(403, "ValidatingAdmissionPolicy 'silence' with binding 'silence' denied request: no")
+                raise ApiError(
+                    403,
+                    "ValidatingAdmissionPolicy 'silence' with binding 'silence' denied request: no",
+                )
             defaulted(path, document)
 
         world.api.policy = policy
 
     @staticmethod
     def standing_in(world):
-        return {path.partition("stand-in-")[2] for path in world.guards() if path.startswith(f"{POLICIES}/countersign-stand-in-")}
+        return {
+            path.partition("stand-in-")[2]
+            for path in world.guards()
+            if path.startswith(f"{POLICIES}/countersign-stand-in-")
+        }
 
     @pytest.mark.parametrize("harm", ["deleted", "changed"])
     async def test_policies_refuse_what_the_webhook_would_be_asked_about(self, world, harm):
@@ -187,8 +254,14 @@ class TestWhileItsReturnIsRefused:
             "approvals",
             "own",
         }
-        bound = world.guards()[f"{POLICIES}/countersign-stand-in-own".replace("policies/", "policybindings/")]["spec"]
-        assert bound == {"policyName": "countersign-stand-in-own", "validationActions": ["Deny"], "aFieldOfTheFuture": "Default"}
+        bound = world.guards()[
+            f"{POLICIES}/countersign-stand-in-own".replace("policies/", "policybindings/")
+        ]["spec"]
+        assert bound == {
+            "policyName": "countersign-stand-in-own",
+            "validationActions": ["Deny"],
+            "aFieldOfTheFuture": "Default",
+        }
 
         world.api.policy = defaulted
         await world.keep()
@@ -215,13 +288,27 @@ class TestOlderWebhooks:
 
     @pytest.mark.parametrize(
         ("template", "pod", "phase", "waits"),
-        [(DOOR, "", "Running", True), ("", DOOR, "Running", True), (DOOR, "", "Failed", False), (DOOR, DOOR, "Running", False)],
+        [
+            (DOOR, "", "Running", True),
+            ("", DOOR, "Running", True),
+            (DOOR, "", "Failed", False),
+            (DOOR, DOOR, "Running", False),
+        ],
         ids=["upgrade", "rollback", "evicted long ago", "done"],
     )
-    async def test_policies_hold_the_rules_while_one_may_answer(self, world, template, pod, phase, waits):
-        template, pod = ({"metadata": {"annotations": {ANNOTATION_ANSWERS: each}}} for each in (template, pod))
-        world.api.world.put("/apis/apps/v1/namespaces/countersign/deployments/countersign-webhook", {"spec": {"template": template}})
-        world.api.world.put("/api/v1/namespaces/countersign/pods/webhook", {**pod, "status": {"phase": phase}})
+    async def test_policies_hold_the_rules_while_one_may_answer(
+        self, world, template, pod, phase, waits
+    ):
+        template, pod = (
+            {"metadata": {"annotations": {ANNOTATION_ANSWERS: each}}} for each in (template, pod)
+        )
+        world.api.world.put(
+            "/apis/apps/v1/namespaces/countersign/deployments/countersign-webhook",
+            {"spec": {"template": template}},
+        )
+        world.api.world.put(
+            "/api/v1/namespaces/countersign/pods/webhook", {**pod, "status": {"phase": phase}}
+        )
         await world.keep()
         assert (self.RULES in world.guards()) is waits
         assert (f"{DOOR}/" in str(world.guards()[CONFIGURATION])) is not waits
@@ -281,7 +368,10 @@ class TestProfiles:
     async def test_the_bound_of_own_work_moves_each_quarter_of_an_hour(self, world):
         world.keeper = world.new_keeper(Profile.HARDENED)
         await world.keep(own_work=timedelta(hours=1))
-        for minutes, expected in ((14, []), (1, [("PATCH", f"{POLICIES}/countersign-hardened-emptying")])):
+        for minutes, expected in (
+            (14, []),
+            (1, [("PATCH", f"{POLICIES}/countersign-hardened-emptying")]),
+        ):
             world.api.calls.clear()
             world.clock.forward(timedelta(minutes=minutes))
             await world.keep(own_work=timedelta(hours=1))

@@ -67,11 +67,20 @@ def forget(story):
 def test_everybody_is_told(story):
     operator = Operator(story.world)
     repaired(operator)
-    assert shown(operator.metrics)['countersign_guard_repairs_total{guard="countersign-guards",what="changed"}'] == 1
+    assert (
+        shown(operator.metrics)[
+            'countersign_guard_repairs_total{guard="countersign-guards",what="changed"}'
+        ]
+        == 1
+    )
     record = json.loads(operator.log.lines[-1])
     assert (record["incident"], record["repair"]["lines"]) == ("incident-0", [*REPAIR.lines])
     (event,) = operator.told()
-    assert (event["reason"], event["type"], event["involvedObject"]["name"]) == ("GuardRepaired", "Warning", "countersign-guards")
+    assert (event["reason"], event["type"], event["involvedObject"]["name"]) == (
+        "GuardRepaired",
+        "Warning",
+        "countersign-guards",
+    )
     assert "incident-0" in event["message"]
     assert locked(story) == "", "agents are locked down only where that is chosen"
 
@@ -93,7 +102,11 @@ def test_agents_are_locked_down_at_once_until_the_incident_is_lifted(story, oper
         repaired(operator)
         assert locked(story) == "incident-0"
         assert "Incident incident-0." in operator.told()[-1]["message"]
-        assert [json.loads(line)["incident"] for line in operator.log.lines if "repair" in json.loads(line)][-1] == "incident-0"
+        assert [
+            json.loads(line)["incident"]
+            for line in operator.log.lines
+            if "repair" in json.loads(line)
+        ][-1] == "incident-0"
     condition = lockdown_condition(story.world.snapshot().environments["default"])
     assert condition.holds is True
     assert "spec.lockdownLifted: incident-0" in condition.message
@@ -151,7 +164,10 @@ def test_nor_is_it_lifted_by_who_makes_the_environment_again(story, operator):
     operator.look(operator.tampering)
     assert locked(story) == "incident-1"
     assert story.delete().reason is Reason.LOCKED
-    assert story.write("protectedenvironments", "default", lifted("incident-1"), by=ADMIN).reason is Reason.PENDING
+    assert (
+        story.write("protectedenvironments", "default", lifted("incident-1"), by=ADMIN).reason
+        is Reason.PENDING
+    )
     story.change("protectedenvironments", "default", lockdownLifted="incident-1")
     operator.look(operator.tampering)
     assert shown(operator.metrics)["countersign_locked_down"] == 0
@@ -198,7 +214,11 @@ def test_glass_is_told_when_announced_when_broken_and_when_whole_again(story, op
         "People need signatures again on prod-eu-1",
     ]
     records = [json.loads(line) for line in operator.log.lines[1:]]
-    assert [record["glass"]["state"] for record in records] == ["GlassAnnounced", "GlassBroken", "GlassWhole"]
+    assert [record["glass"]["state"] for record in records] == [
+        "GlassAnnounced",
+        "GlassBroken",
+        "GlassWhole",
+    ]
     assert "erin@example.com" in str(records[1])
 
 
@@ -216,9 +236,16 @@ def test_taken_out_in_time_it_never_breaks(story, operator):
 
 
 @pytest.mark.parametrize(
-    ("ahead", "holds", "reason"), [(5 * MINUTE, False, "Announced"), (0 * MINUTE, True, "Broken"), (-60 * MINUTE, False, "Whole")]
+    ("ahead", "holds", "reason"),
+    [
+        (5 * MINUTE, False, "Announced"),
+        (0 * MINUTE, True, "Broken"),
+        (-60 * MINUTE, False, "Whole"),
+    ],
 )
 def test_the_condition_of_glass(ahead, holds, reason):
-    condition = glass_condition(replace(environment(), glass=Glass(NOW + ahead, "erin", "all have left")), NOW)
+    condition = glass_condition(
+        replace(environment(), glass=Glass(NOW + ahead, "erin", "all have left")), NOW
+    )
     assert (condition.holds, condition.reason) == (holds, reason)
     assert glass_condition(environment(), NOW).reason == "Whole"

@@ -12,10 +12,12 @@ from tests.support.world import MemoryApi
 from tests.tampering._guarded import CONFIGURATION, POLICIES, Cluster, defaulted, emptied
 
 TAMPERING = {
-    "rules taken out": lambda tree: tree.update(**{key: type(tree[key])() for key in ("spec", "webhooks") if key in tree}),
-    "a selector slipped in": lambda tree: (tree.get("webhooks") or [tree["spec"]["matchConstraints"]])[0].update(
-        objectSelector={"matchLabels": {"a": "b"}}
+    "rules taken out": lambda tree: tree.update(
+        **{key: type(tree[key])() for key in ("spec", "webhooks") if key in tree}
     ),
+    "a selector slipped in": lambda tree: (
+        tree.get("webhooks") or [tree["spec"]["matchConstraints"]]
+    )[0].update(objectSelector={"matchLabels": {"a": "b"}}),
     "the owner taken off": lambda tree: tree["metadata"].pop("ownerReferences"),
     "another owner": lambda tree: tree["metadata"]["ownerReferences"].append({"uid": "x"}),
     "a finalizer": lambda tree: tree["metadata"].update(finalizers=["a/b"]),
@@ -69,7 +71,9 @@ class TestPuttingBack:
 
     async def test_others_objects_are_nobodys_business(self, world):
         await world.hear("DELETED", CONFIGURATION, {"metadata": {"name": "another"}})
-        await world.hear("MODIFIED", CONFIGURATION, {"metadata": {"name": "countersign-x"}, "webhooks": []})
+        await world.hear(
+            "MODIFIED", CONFIGURATION, {"metadata": {"name": "countersign-x"}, "webhooks": []}
+        )
         assert world.api.calls == []
 
     async def test_an_event_that_is_older_than_our_own_write(self, world):
@@ -103,7 +107,11 @@ class TestPuttingBack:
             tree["metadata"]["managedFields"] = [
                 {"manager": "countersign-operator", "time": "2026-11-22T12:00:00Z"},
                 {"manager": "kubectl-patch", "time": "2026-11-22T12:00:01Z"},
-                {"manager": "some-controller", "time": "2026-11-22T12:00:02Z", "subresource": "status"},
+                {
+                    "manager": "some-controller",
+                    "time": "2026-11-22T12:00:02Z",
+                    "subresource": "status",
+                },
             ]
 
         world.tamper(CONFIGURATION, weaken)
@@ -119,12 +127,16 @@ class TestPuttingBack:
     async def test_what_was_done_while_nobody_kept_it_is_told_at_the_first_look(self, world):
         def weaken(tree):
             tree["webhooks"] = []
-            tree["metadata"]["managedFields"] = [{"manager": "kubectl-patch", "time": "2026-11-22T12:00:01Z"}]
+            tree["metadata"]["managedFields"] = [
+                {"manager": "kubectl-patch", "time": "2026-11-22T12:00:01Z"}
+            ]
 
         world.tamper(CONFIGURATION, weaken)
         world.keeper = world.new_keeper()
         await world.keep()
-        assert [(repair.name, repair.what, repair.by) for repair in world.repairs] == [("countersign", "changed", "kubectl-patch")]
+        assert [(repair.name, repair.what, repair.by) for repair in world.repairs] == [
+            ("countersign", "changed", "kubectl-patch")
+        ]
 
     async def test_what_an_operator_before_this_one_wrote_is_no_tampering(self, world):
         """An upgrade finds guards that differ, too; but nobody else has written them."""
@@ -145,11 +157,18 @@ class TestRewriting:
     async def test_our_own_write_that_comes_out_otherwise_is_an_error_and_tried_again(self):
         world = Cluster()
         world.api.policy = weakened
-        with pytest.raises(ApiError, match=r'changes ValidatingWebhookConfiguration countersign: remove that.*"Fail" -> "Ignore"'):
+        with pytest.raises(
+            ApiError,
+            match=r'changes ValidatingWebhookConfiguration countersign: remove that.*"Fail" -> "Ignore"',
+        ):
             await world.keep()
         world.api.policy = defaulted
         await world.keep()
-        open_ones = [hook["name"] for hook in world.api.objects[CONFIGURATION]["webhooks"] if hook["failurePolicy"] != "Fail"]
+        open_ones = [
+            hook["name"]
+            for hook in world.api.objects[CONFIGURATION]["webhooks"]
+            if hook["failurePolicy"] != "Fail"
+        ]
         assert open_ones == ["agents-scaling-system.kube-countersign.dev"]
 
     async def test_a_repair_that_comes_out_otherwise_is_told_all_the_same(self, world):
@@ -167,7 +186,9 @@ class TestWatching:
             answer = await MemoryApi.create(world.api, path, body, timeout=timeout)
             if path == CONFIGURATION.rpartition("/")[0]:
                 world.tamper(CONFIGURATION, emptied)
-                world.watches.tell(path, "MODIFIED", copy.deepcopy(world.api.objects[CONFIGURATION]))
+                world.watches.tell(
+                    path, "MODIFIED", copy.deepcopy(world.api.objects[CONFIGURATION])
+                )
             return answer
 
         monkeypatch.setattr(world.api, "create", create)
@@ -200,10 +221,18 @@ class TestWatching:
             await world.keep("kiro", "another")
         assert ("PATCH", CONFIGURATION) in world.api.writes()
 
-    async def test_a_guard_of_another_release_that_may_not_be_deleted_keeps_nothing_back(self, world, caplog):
+    async def test_a_guard_of_another_release_that_may_not_be_deleted_keeps_nothing_back(
+        self, world, caplog
+    ):
         owned = copy.deepcopy(world.api.objects[f"{POLICIES}/countersign-guards"]["metadata"])
-        await world.hear("MODIFIED", f"{POLICIES}/countersign-later", {"metadata": {**owned, "name": "countersign-later"}, "spec": {}})
-        world.api.failing["DELETE", f"{POLICIES}/countersign-later"] = ApiError(403, "cannot delete")
+        await world.hear(
+            "MODIFIED",
+            f"{POLICIES}/countersign-later",
+            {"metadata": {**owned, "name": "countersign-later"}, "spec": {}},
+        )
+        world.api.failing["DELETE", f"{POLICIES}/countersign-later"] = ApiError(
+            403, "cannot delete"
+        )
         for _ in range(2):
             assert await world.keep() == ()
         assert caplog.text.count("countersign-later is a guard from another release") == 1

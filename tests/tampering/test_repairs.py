@@ -2,9 +2,21 @@
 
 import pytest
 
-from countersign.tampering.repairs import MOST_LINES, Repair, What, differences, lacking, last_writer
+from countersign.tampering.repairs import (
+    MOST_LINES,
+    Repair,
+    What,
+    differences,
+    lacking,
+    last_writer,
+)
 
-HOOK = {"name": "agents-0", "failurePolicy": "Fail", "rules": [{"resources": ["namespaces", "pods"]}], "timeoutSeconds": 10}
+HOOK = {
+    "name": "agents-0",
+    "failurePolicy": "Fail",
+    "rules": [{"resources": ["namespaces", "pods"]}],
+    "timeoutSeconds": 10,
+}
 
 
 @pytest.mark.parametrize(
@@ -17,7 +29,11 @@ HOOK = {"name": "agents-0", "failurePolicy": "Fail", "rules": [{"resources": ["n
         ({"l": ["x", "y"]}, {"l": ["x"]}, ('l[1]: "y" -> absent',)),
         ({"l": ["x"]}, {"l": ["x", "z"]}, ('l[1]: absent -> "z"',)),
         ({"l": []}, {"l": {}}, ("l: [] -> {}",)),
-        ({"w": [HOOK]}, {"w": [{**HOOK, "timeoutSeconds": 1}]}, ("w[agents-0].timeoutSeconds: 10 -> 1",)),
+        (
+            {"w": [HOOK]},
+            {"w": [{**HOOK, "timeoutSeconds": 1}]},
+            ("w[agents-0].timeoutSeconds: 10 -> 1",),
+        ),
         ({"w": [HOOK, {"name": "own"}]}, {"w": [{"name": "own"}, HOOK]}, ()),
         ({"n": 10}, {"n": "10"}, ('n: 10 -> "10"',)),
         (None, {"a": 1}, ('all of it: null -> {"a":1}',)),
@@ -45,7 +61,11 @@ def test_it_stays_readable():
         ({"selector": {}}, {}, ()),
         ({"switch": False, "count": 0}, {}, ("switch: false -> absent", "count: 0 -> absent")),
         ({"w": [HOOK]}, {"w": [{**HOOK, "matchPolicy": "Equivalent"}]}, ()),
-        ({"w": [HOOK]}, {"w": [{**HOOK, "failurePolicy": "Ignore"}]}, ('w[agents-0].failurePolicy: "Fail" -> "Ignore"',)),
+        (
+            {"w": [HOOK]},
+            {"w": [{**HOOK, "failurePolicy": "Ignore"}]},
+            ('w[agents-0].failurePolicy: "Fail" -> "Ignore"',),
+        ),
         ({"l": ["x"]}, {"l": ["x", "y"]}, ('l[1]: absent -> "y"',)),
         ({"l": ["x", "y"]}, {"l": ["x"]}, ('l[1]: "y" -> absent',)),
     ],
@@ -58,7 +78,12 @@ def test_the_last_writer_who_is_not_us():
     def entry(manager, second, **more):
         return {"manager": manager, "time": f"2026-11-22T12:00:{second:02}Z", **more}
 
-    fields = [entry("kubectl", 1), entry("helm", 3), entry("countersign-operator", 9), entry("controller", 8, subresource="status")]
+    fields = [
+        entry("kubectl", 1),
+        entry("helm", 3),
+        entry("countersign-operator", 9),
+        entry("controller", 8, subresource="status"),
+    ]
     assert last_writer({"metadata": {"managedFields": fields}}, "countersign-operator") == "helm"
     assert last_writer({"metadata": {"managedFields": fields[2:]}}, "countersign-operator") == ""
     assert last_writer({}, "countersign-operator") == ""
@@ -66,7 +91,15 @@ def test_the_last_writer_who_is_not_us():
 
 def test_a_sentence_says_what_and_by_whom():
     def repair(what, lines=(), by=""):
-        return Repair("ValidatingAdmissionPolicy", "countersign-guards", "validatingadmissionpolicies", what, lines, by, 0.021).sentence
+        return Repair(
+            "ValidatingAdmissionPolicy",
+            "countersign-guards",
+            "validatingadmissionpolicies",
+            what,
+            lines,
+            by,
+            0.021,
+        ).sentence
 
     changed = repair(What.CHANGED, ('spec.failurePolicy: "Fail" -> "Ignore"',), "kubectl-patch")
     assert changed.startswith(

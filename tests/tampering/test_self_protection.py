@@ -23,10 +23,18 @@ SITE = Site("uid", "countersign", "", b"PEM", mutating=True, jail=True)
 
 
 def _agent(index):
-    return AgentIdentity(Meta(f"kiro-{index}"), (Subject(SubjectKind.SERVICE_ACCOUNT, f"kiro-{index}", "agents"),), ("alice",))
+    return AgentIdentity(
+        Meta(f"kiro-{index}"),
+        (Subject(SubjectKind.SERVICE_ACCOUNT, f"kiro-{index}", "agents"),),
+        ("alice",),
+    )
 
 
-IDENTITIES = (AgentIdentity(Meta("kiro"), (Subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),), ("alice",)),)
+IDENTITIES = (
+    AgentIdentity(
+        Meta("kiro"), (Subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),), ("alice",)
+    ),
+)
 ALL = guards(SITE, IDENTITIES, (environment(),))
 
 
@@ -37,7 +45,17 @@ def written(**change):
 
 
 def by_operator(tree, operation="UPDATE", built=ALL):
-    return refusals(built, Ask(OPERATOR, operation, "validatingwebhookconfigurations", object=tree, old=written(), group=ADMISSION))
+    return refusals(
+        built,
+        Ask(
+            OPERATOR,
+            operation,
+            "validatingwebhookconfigurations",
+            object=tree,
+            old=written(),
+            group=ADMISSION,
+        ),
+    )
 
 
 def test_the_operator_writes_it_as_it_is():
@@ -68,7 +86,9 @@ NEVER = {"name": "never", "expression": "false"}
     ],
 )
 def test_what_somebodys_policy_makes_of_its_write_is_refused_both_times(change):
-    assert by_operator(written(**change)) == [NOT_AS_WRITTEN, NOT_AS_WRITTEN], "the policy stands there under two names"
+    assert by_operator(written(**change)) == [NOT_AS_WRITTEN, NOT_AS_WRITTEN], (
+        "the policy stands there under two names"
+    )
 
 
 def _without_entry(tree):
@@ -84,14 +104,18 @@ def _emptied(tree):
 
 
 def _with_an_owner_that_is_gone(tree):
-    tree["metadata"]["ownerReferences"] = [{**tree["metadata"]["ownerReferences"][0], "uid": "gone"}]
+    tree["metadata"]["ownerReferences"] = [
+        {**tree["metadata"]["ownerReferences"][0], "uid": "gone"}
+    ]
 
 
 def _without_owner(tree):
     del tree["metadata"]["ownerReferences"]
 
 
-@pytest.mark.parametrize("how", [_without_entry, _with_another, _emptied, _with_an_owner_that_is_gone, _without_owner])
+@pytest.mark.parametrize(
+    "how", [_without_entry, _with_another, _emptied, _with_an_owner_that_is_gone, _without_owner]
+)
 def test_nor_may_it_lose_or_gain_an_entry_or_its_owner(how):
     tree = written()
     how(tree)
@@ -99,11 +123,23 @@ def test_nor_may_it_lose_or_gain_an_entry_or_its_owner(how):
 
 
 def test_what_fails_open_for_a_trial_is_written_to_the_letter_too():
-    tried = guards(SITE, IDENTITIES, (environment(), environment("trial", ProtectFrom.EVERYONE, mode=Mode.AUDIT)))
+    tried = guards(
+        SITE,
+        IDENTITIES,
+        (environment(), environment("trial", ProtectFrom.EVERYONE, mode=Mode.AUDIT)),
+    )
     tree = as_served(tried)
     open_ones = [hook["name"] for hook in tree["webhooks"] if hook["failurePolicy"] == "Ignore"]
-    trials = ("people-trial", "people-trial-inside", "everyone-trial", "everyone-trial-inside", "own-trial")
-    assert sorted(open_ones) == sorted(f"{name}.{GROUP}" for name in ("agents-scaling-system", *trials))
+    trials = (
+        "people-trial",
+        "people-trial-inside",
+        "everyone-trial",
+        "everyone-trial-inside",
+        "own-trial",
+    )
+    assert sorted(open_ones) == sorted(
+        f"{name}.{GROUP}" for name in ("agents-scaling-system", *trials)
+    )
     assert by_operator(tree, built=tried) == []
     tree["webhooks"][0]["failurePolicy"] = "Ignore"
     assert by_operator(tree, built=tried) == [NOT_AS_WRITTEN, NOT_AS_WRITTEN]
@@ -114,7 +150,10 @@ def test_of_very_many_agents_the_text_of_the_conditions_is_not_compared_but_all_
     built = guards(SITE, tuple(_agent(index) for index in range(10_000)), (environment(),))
     for guard in built:
         assert len(json.dumps(guard.body)) < 1_000_000
-        assert all(len(each["expression"]) < 100_000 for each in guard.body.get("spec", {}).get("validations", ()))
+        assert all(
+            len(each["expression"]) < 100_000
+            for each in guard.body.get("spec", {}).get("validations", ())
+        )
     tree = as_served(built)
     assert by_operator(tree, built=built) == []
     first, *others = tree["webhooks"]
@@ -125,7 +164,10 @@ def test_of_very_many_agents_the_text_of_the_conditions_is_not_compared_but_all_
         {"matchConditions": [*first["matchConditions"], NEVER]},
     ]
     for change in changes:
-        assert by_operator({**tree, "webhooks": [first | change, *others]}, built=built) == [NOT_AS_WRITTEN, NOT_AS_WRITTEN]
+        assert by_operator({**tree, "webhooks": [first | change, *others]}, built=built) == [
+            NOT_AS_WRITTEN,
+            NOT_AS_WRITTEN,
+        ]
 
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
@@ -149,10 +191,16 @@ def flow(name):
     return {"metadata": {"name": name}, "spec": {}}
 
 
-@pytest.mark.parametrize("resource", ["flowschemas", "prioritylevelconfigurations", "flowschemas/status"])
+@pytest.mark.parametrize(
+    "resource", ["flowschemas", "prioritylevelconfigurations", "flowschemas/status"]
+)
 def test_who_writes_flow_schemas(resource):
     def refused(user, name):
-        return bool(refusals(ALL, Ask(user, "UPDATE", resource, object=flow(name), old=flow(name), group=FLOWS)))
+        return bool(
+            refusals(
+                ALL, Ask(user, "UPDATE", resource, object=flow(name), old=flow(name), group=FLOWS)
+            )
+        )
 
     assert refused(KIRO, "mine")
     assert not refused(ALICE, "mine")
@@ -166,14 +214,34 @@ def test_the_jail_goes_with_its_owner():
     assert refusals(ALL, deletion) == []
 
 
-@pytest.mark.parametrize("resource", ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"])
-@pytest.mark.parametrize(("groups", "held"), [([GROUP], True), (["*"], True), (["apps", GROUP], True), (["apps", ""], False), ([], False)])
+@pytest.mark.parametrize(
+    "resource", ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"]
+)
+@pytest.mark.parametrize(
+    ("groups", "held"),
+    [([GROUP], True), (["*"], True), (["apps", GROUP], True), (["apps", ""], False), ([], False)],
+)
 def test_an_agents_webhook_before_our_kinds(resource, groups, held):
-    tree = {"metadata": {"name": "mine"}, "webhooks": [{"name": "a.b.c", "rules": [{"apiGroups": ["x"]}, {"apiGroups": groups}]}]}
+    tree = {
+        "metadata": {"name": "mine"},
+        "webhooks": [{"name": "a.b.c", "rules": [{"apiGroups": ["x"]}, {"apiGroups": groups}]}],
+    }
     for operation in ("CREATE", "UPDATE"):
-        assert bool(refusals(ALL, Ask(KIRO, operation, resource, object=tree, old=tree, group=ADMISSION))) is held
-        assert refusals(ALL, Ask(ALICE, operation, resource, object=tree, old=tree, group=ADMISSION)) == []
-    assert refusals(ALL, Ask(KIRO, "DELETE", resource, old=tree, group=ADMISSION)) == [], "its own it may take away"
+        assert (
+            bool(
+                refusals(
+                    ALL, Ask(KIRO, operation, resource, object=tree, old=tree, group=ADMISSION)
+                )
+            )
+            is held
+        )
+        assert (
+            refusals(ALL, Ask(ALICE, operation, resource, object=tree, old=tree, group=ADMISSION))
+            == []
+        )
+    assert refusals(ALL, Ask(KIRO, "DELETE", resource, old=tree, group=ADMISSION)) == [], (
+        "its own it may take away"
+    )
 
 
 # ── the jail ──────────────────────────────────────────────────────────────────────────────────────
@@ -186,7 +254,10 @@ def subject(kind, name, namespace="", **more):
 @pytest.mark.parametrize(
     ("held", "as_subject"),
     [
-        (subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"), {"namespace": "agents", "name": "kiro"}),
+        (
+            subject(SubjectKind.SERVICE_ACCOUNT, "kiro", "agents"),
+            {"namespace": "agents", "name": "kiro"},
+        ),
         (subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents"), {"namespace": "agents", "name": "*"}),
         (subject(SubjectKind.GROUP, "ai-agents"), {"name": "ai-agents"}),
         (subject(SubjectKind.USER, "kiro@example.com"), {"name": "kiro@example.com"}),
@@ -214,7 +285,11 @@ def test_it_has_no_seat_and_a_queue():
     """
     level, schema = (guard.body for guard in jail(SITE, IDENTITIES))
     limited = level["spec"]["limited"]
-    assert (limited["nominalConcurrencyShares"], limited["lendablePercent"], limited["borrowingLimitPercent"]) == (0, 0, 0)
+    assert (
+        limited["nominalConcurrencyShares"],
+        limited["lendablePercent"],
+        limited["borrowingLimitPercent"],
+    ) == (0, 0, 0)
     assert limited["limitResponse"]["type"] == "Queue"
     (rule,) = schema["spec"]["rules"][0]["resourceRules"]
     assert (rule["apiGroups"], rule["resources"]) == ([ADMISSION], ["*"])
@@ -222,10 +297,18 @@ def test_it_has_no_seat_and_a_queue():
 
 
 def test_it_is_kept_only_where_it_is_chosen():
-    kinds = {guard.kind for guard in guards(Site("uid", "countersign", "", b"", mutating=True), IDENTITIES, (environment(),))}
+    kinds = {
+        guard.kind
+        for guard in guards(
+            Site("uid", "countersign", "", b"", mutating=True), IDENTITIES, (environment(),)
+        )
+    }
     assert not kinds & {"FlowSchema", "PriorityLevelConfiguration"}
     paths = {guard.path for guard in ALL if guard.name == "countersign-jail"}
-    assert paths == {f"/apis/{FLOWS}/v1/{plural}/countersign-jail" for plural in ("flowschemas", "prioritylevelconfigurations")}
+    assert paths == {
+        f"/apis/{FLOWS}/v1/{plural}/countersign-jail"
+        for plural in ("flowschemas", "prioritylevelconfigurations")
+    }
 
 
 INSTALLED = frozenset({(GROUP, "protectedenvironments/status", "patch")})
@@ -241,11 +324,27 @@ BY_MANIFEST = {"app.kubernetes.io/part-of": "countersign"}
         (ALICE, "shop", {}, INSTALLED, False),
         (COLLECTOR, "countersign", {}, INSTALLED, False),
     ],
-    ids=["installed", "uninstalled a moment ago", "with the file that has all of it", "another", "with its owner"],
+    ids=[
+        "installed",
+        "uninstalled a moment ago",
+        "with the file that has all of it",
+        "another",
+        "with its owner",
+    ],
 )
 def test_the_namespace_goes_after_helm_has_uninstalled(user, name, labels, rights, is_refused):
     """With it goes Helm's record of the release, and every guard would stay."""
-    ask = Ask(user, "DELETE", "namespaces", old={"metadata": {"name": name, "labels": labels}}, namespace=name, name=name, rights=rights)
+    ask = Ask(
+        user,
+        "DELETE",
+        "namespaces",
+        old={"metadata": {"name": name, "labels": labels}},
+        namespace=name,
+        name=name,
+        rights=rights,
+    )
     found = set(refusals(ALL, ask))
-    assert all("First: helm uninstall countersign --namespace countersign" in each for each in found)
+    assert all(
+        "First: helm uninstall countersign --namespace countersign" in each for each in found
+    )
     assert bool(found) is is_refused

@@ -15,8 +15,17 @@ INCIDENT = "3f9a1c2e"
 
 def lock(story: Story, incident: str = INCIDENT) -> None:
     """As the operator does."""
-    lockdown = {"incident": incident, "since": "2026-11-22T12:00:00Z", "guard": "countersign-guards", "what": "changed"}
-    story.world.update("protectedenvironments", "default", lambda document: document.update(status={"lockdown": lockdown}))
+    lockdown = {
+        "incident": incident,
+        "since": "2026-11-22T12:00:00Z",
+        "guard": "countersign-guards",
+        "what": "changed",
+    }
+    story.world.update(
+        "protectedenvironments",
+        "default",
+        lambda document: document.update(status={"lockdown": lockdown}),
+    )
 
 
 def lifted(incident: str) -> Callable[[Json], None]:
@@ -24,7 +33,10 @@ def lifted(incident: str) -> Callable[[Json], None]:
 
 
 def glass(
-    story: Story, ahead: timedelta = 5 * MINUTE, by: str = ADMIN.username, why: str = "all reviewers have left"
+    story: Story,
+    ahead: timedelta = 5 * MINUTE,
+    by: str = ADMIN.username,
+    why: str = "all reviewers have left",
 ) -> Callable[[Json], None]:
     since = (story.world.now + ahead).strftime("%Y-%m-%dT%H:%M:%SZ")
     return lambda document: document["spec"].update(glass={"from": since, "by": by, "why": why})

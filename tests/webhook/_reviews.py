@@ -16,9 +16,20 @@ def approved(story: Story, name: str = "payments", by: UserInfo = KIRO_USER) -> 
     return request
 
 
-def own(story: Story, plural: str, name: str, owner: str, of: str = "web", *, within: str = "payments") -> None:
+def own(
+    story: Story, plural: str, name: str, owner: str, of: str = "web", *, within: str = "payments"
+) -> None:
     """Give it an owner: an object by its plural, or a Pod."""
     live = story.world.get(owner, of, namespace=within)
-    version, kind, uid = (live["apiVersion"], live["kind"], live["metadata"]["uid"]) if live else ("v1", owner, "gone")
+    version, kind, uid = (
+        (live["apiVersion"], live["kind"], live["metadata"]["uid"])
+        if live
+        else ("v1", owner, "gone")
+    )
     reference = {"apiVersion": version, "kind": kind, "name": of, "uid": uid}
-    story.world.update(plural, name, lambda each: each["metadata"].update(ownerReferences=[reference]), namespace=within)
+    story.world.update(
+        plural,
+        name,
+        lambda each: each["metadata"].update(ownerReferences=[reference]),
+        namespace=within,
+    )

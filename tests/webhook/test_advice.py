@@ -14,15 +14,26 @@ def test_twenty_objects_take_twenty_one_lines(story):
     said = "\n".join(each.message for each in answers)
     assert len(said.splitlines()) == 21
     assert len(said) <= 3000
-    assert all(each.message.startswith(f"WAITING FOR HUMAN SIGNATURES: {request_in(each)}. ") for each in answers)
-    assert "countersign wait" in delete(story, "deployments", "web-3", by=story.agent("other")).message
+    assert all(
+        each.message.startswith(f"WAITING FOR HUMAN SIGNATURES: {request_in(each)}. ")
+        for each in answers
+    )
+    assert (
+        "countersign wait" in delete(story, "deployments", "web-3", by=story.agent("other")).message
+    )
     story.wait(MINUTE)
     assert "countersign wait" in delete(story, "deployments", "web-3").message
 
 
 def test_helm_shows_only_warnings_so_they_name_each_request_and_the_repair(story):
     for name in ("web", "worker"):
-        put(story, "deployments", name, by=None, annotations={"meta.helm.sh/release-name": "shop; rm -rf"})
+        put(
+            story,
+            "deployments",
+            name,
+            by=None,
+            annotations={"meta.helm.sh/release-name": "shop; rm -rf"},
+        )
         answer = delete(story, "deployments", name)
         warned = "\n".join(answer.warnings)
         assert request_in(answer) in warned
@@ -32,7 +43,12 @@ def test_helm_shows_only_warnings_so_they_name_each_request_and_the_repair(story
 
 
 def test_a_stop_names_the_restart_and_a_file_its_repair(story):
-    put(story, "deployments", by=None, annotations={"kubectl.kubernetes.io/last-applied-configuration": "{}"})
+    put(
+        story,
+        "deployments",
+        by=None,
+        annotations={"kubectl.kubernetes.io/last-applied-configuration": "{}"},
+    )
     assert "rollout restart" in story.main.ask(scale(story, "deployments", None)).message
     assert "kubectl apply -f FILE" in delete(story, "deployments").message
 

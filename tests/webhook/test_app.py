@@ -21,7 +21,12 @@ def test_a_review_is_answered(shared):
     assert shared.answer("payments") == {
         "uid": "the-uid",
         "allowed": False,
-        "status": {"status": "Failure", "code": 403, "reason": "Forbidden", "message": "held: payments"},
+        "status": {
+            "status": "Failure",
+            "code": 403,
+            "reason": "Forbidden",
+            "message": "held: payments",
+        },
     }
     assert shared.answer("allow") == {"uid": "the-uid", "allowed": True}
 
@@ -42,7 +47,9 @@ def test_what_is_no_review_gets_a_sentence_and_no_allow(shared, body, words):
 
 def test_of_a_member_that_is_there_twice_the_last_counts_for_everything(shared):
     """An API server sends none twice. Were one part of us to read the first, this would pass."""
-    twice = review("allow").replace(b'"name": "allow", "resource"', b'"name": "allow", "name": "held", "resource"')
+    twice = review("allow").replace(
+        b'"name": "allow", "resource"', b'"name": "allow", "name": "held", "resource"'
+    )
     status, text = shared.ask("POST", "/validate", twice)
     assert (status, json.loads(text)["response"]["status"]["message"]) == (200, "held: held")
 
@@ -54,7 +61,9 @@ def test_an_error_is_a_refusal_with_the_uid(shared, name):
     assert "COULD NOT DECIDE" in response["status"]["message"]
 
 
-@pytest.mark.parametrize(("name", "closes"), [("payments", False), ("allow", False), ("raise", True), ("unable", True)])
+@pytest.mark.parametrize(
+    ("name", "closes"), [("payments", False), ("allow", False), ("raise", True), ("unable", True)]
+)
 def test_a_replica_that_cannot_decide_sends_the_api_server_elsewhere(shared, name, *, closes):
     """It would else go on asking the one replica that is cut off, over the connection that it
     has.
@@ -70,7 +79,13 @@ def test_the_service_is_told_its_deadline(shared):
 
 
 def received(webhook):
-    return float(re.search(r"^countersign_webhook_requests_total (\S+)$", webhook.ask("GET", "/metrics")[1], re.MULTILINE)[1])
+    return float(
+        re.search(
+            r"^countersign_webhook_requests_total (\S+)$",
+            webhook.ask("GET", "/metrics")[1],
+            re.MULTILINE,
+        )[1]
+    )
 
 
 def test_probes_and_metrics(shared):
@@ -95,8 +110,15 @@ def test_words_for_agents_may_follow_the_path(shared):
 def test_a_heartbeat_is_answered_and_counts_for_nothing(shared):
     before = received(shared)
     dry = review("allow").replace(b'"uid"', b'"dryRun": true, "uid"')
-    assert json.loads(shared.ask("POST", "/heartbeat", dry)[1])["response"] == {"uid": "the-uid", "allowed": True, "warnings": [HEARD]}
-    assert json.loads(shared.ask("POST", "/heartbeat", review("allow"))[1])["response"]["allowed"] is False, "it changes something"
+    assert json.loads(shared.ask("POST", "/heartbeat", dry)[1])["response"] == {
+        "uid": "the-uid",
+        "allowed": True,
+        "warnings": [HEARD],
+    }
+    assert (
+        json.loads(shared.ask("POST", "/heartbeat", review("allow"))[1])["response"]["allowed"]
+        is False
+    ), "it changes something"
     assert shared.ask("POST", "/heartbeat", b"nonsense")[0] == 400
     assert received(shared) == before
 

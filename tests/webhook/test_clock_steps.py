@@ -16,7 +16,9 @@ from tests.support.replicas import request_in
 from tests.webhook._reviews import approved
 
 
-@pytest.mark.parametrize("step", [-72 * HOUR, -3 * HOUR, -MINUTE, MINUTE, 3 * HOUR, 25 * HOUR, 24 * 365 * HOUR])
+@pytest.mark.parametrize(
+    "step", [-72 * HOUR, -3 * HOUR, -MINUTE, MINUTE, 3 * HOUR, 25 * HOUR, 24 * 365 * HOUR]
+)
 @pytest.mark.parametrize("rejected", [False, True])
 def test_what_nobody_signed_is_refused_whatever_the_clock_says(story, step, rejected):
     request = request_in(story.delete())
@@ -28,7 +30,10 @@ def test_what_nobody_signed_is_refused_whatever_the_clock_says(story, step, reje
     assert len(story.world.requests()) <= 2
 
 
-@pytest.mark.parametrize(("step", "in_time"), [(-3 * HOUR, True), (-MINUTE, True), (MINUTE, True), (3 * HOUR, False), (25 * HOUR, False)])
+@pytest.mark.parametrize(
+    ("step", "in_time"),
+    [(-3 * HOUR, True), (-MINUTE, True), (MINUTE, True), (3 * HOUR, False), (25 * HOUR, False)],
+)
 def test_what_was_signed_may_be_used_while_its_window_lasts(story, step, in_time):
     request = approved(story)
     story.main.clock.skew = step
@@ -37,4 +42,6 @@ def test_what_was_signed_may_be_used_while_its_window_lasts(story, step, in_time
     if not in_time:
         assert request_in(later) != request, "a round of its own, which nobody has signed"
         story.main.clock.skew = timedelta()
-        assert not story.delete().allowed, "and that is the current one now: a signature for the one before is not for it"
+        assert not story.delete().allowed, (
+            "and that is the current one now: a signature for the one before is not for it"
+        )

@@ -16,7 +16,12 @@ def enter(story, spec=None, *, by=KIRO_USER, namespace="payments", name="app"):
     """Whether it is let in, and what it is told."""
     if spec is not None:
         story.world.create("pods", name, namespace=namespace, spec=spec)
-    answer = story.main.ask(replace(story.world.review(by, Operation.CONNECT, "pods", name, namespace=namespace), subresource="exec"))
+    answer = story.main.ask(
+        replace(
+            story.world.review(by, Operation.CONNECT, "pods", name, namespace=namespace),
+            subresource="exec",
+        )
+    )
     return answer.allowed, " ".join((answer.message, *answer.warnings))
 
 
@@ -27,7 +32,10 @@ def test_an_ordinary_pod_is_open(story):
 def test_a_pod_that_reaches_into_its_node_is_closed_to_agents_alone(story):
     allowed, said = enter(story, {"hostPID": True})
     assert not allowed
-    assert f'NOT ALLOWED. Not entered: pods "payments/app" on prod-eu-1. Agents may not enter pods that {NODE}' in said
+    assert (
+        f'NOT ALLOWED. Not entered: pods "payments/app" on prod-eu-1. Agents may not enter pods that {NODE}'
+        in said
+    )
     assert enter(story, by=user("erin@example.com")) == (True, "")
     assert story.world.requests() == [], "nobody can sign for it"
 
@@ -54,7 +62,9 @@ def test_a_pod_that_does_not_exist_yet_is_closed(story):
 
 
 def test_while_all_environments_only_audit_it_is_a_warning(story):
-    story.world.update("protectedenvironments", "default", lambda each: each["spec"].update(mode="Audit"))
+    story.world.update(
+        "protectedenvironments", "default", lambda each: each["spec"].update(mode="Audit")
+    )
     allowed, said = enter(story, {"hostNetwork": True})
     assert allowed
     assert NODE in said
@@ -63,6 +73,9 @@ def test_while_all_environments_only_audit_it_is_a_warning(story):
 def test_without_the_cluster_nobody_is_let_in(story):
     story.main.live.broken = "target"
     answer = story.main.ask(
-        replace(story.world.review(KIRO_USER, Operation.CONNECT, "pods", "app", namespace="payments"), subresource="exec")
+        replace(
+            story.world.review(KIRO_USER, Operation.CONNECT, "pods", "app", namespace="payments"),
+            subresource="exec",
+        )
     )
     assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)

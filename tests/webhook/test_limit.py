@@ -37,17 +37,30 @@ def test_past_the_limit_nothing_is_opened_and_the_refusal_says_so(story, small):
     assert len(story.world.requests()) == 3
     answer = story.delete("team-4", at=small)
     assert (answer.allowed, answer.code) == (False, 403)
-    assert (cause(answer, "outcome"), cause(answer, "waiting"), cause(answer, "limit")) == ("Limited", "3", "3")
+    assert (cause(answer, "outcome"), cause(answer, "waiting"), cause(answer, "limit")) == (
+        "Limited",
+        "3",
+        "3",
+    )
     assert cause(answer, "humanActionRequired") == "true"
     assert not cause(answer, "pollSeconds")
     first, second, _ = answer.message.splitlines()
-    assert first.startswith("TOO MANY OPEN CHANGE REQUESTS: tell the person you work for, and end this task here.")
-    assert 'Not deleted: namespace "team-4" on prod-eu-1. Countersign has opened no change request for it' in first
-    assert second.startswith("3 change requests of this requester wait for human signatures. The limit is 3.")
+    assert first.startswith(
+        "TOO MANY OPEN CHANGE REQUESTS: tell the person you work for, and end this task here."
+    )
+    assert (
+        'Not deleted: namespace "team-4" on prod-eu-1. Countersign has opened no change request for it'
+        in first
+    )
+    assert second.startswith(
+        "3 change requests of this requester wait for human signatures. The limit is 3."
+    )
     assert all(request.meta.name in answer.message for request in story.world.requests())
     assert answer.audit["reason"] == "Limited"
     assert answer.audit["agents"] == "kiro"
-    assert shown(small.metrics)['countersign_decisions_total{allowed="false",reason="Limited"}'] == 3
+    assert (
+        shown(small.metrics)['countersign_decisions_total{allowed="false",reason="Limited"}'] == 3
+    )
 
 
 def test_the_limit_holds_after_a_live_look(story, small):
@@ -57,7 +70,9 @@ def test_the_limit_holds_after_a_live_look(story, small):
     """
     fill(story, small, 3)
     story.change("protectedenvironments", "default", ownWork="1h")
-    story.namespace("mine", claims=1, annotations={"kube-countersign.dev/created-by": KIRO_USER.username})
+    story.namespace(
+        "mine", claims=1, annotations={"kube-countersign.dev/created-by": KIRO_USER.username}
+    )
     assert story.delete("mine", at=small).reason is Reason.LIMITED
 
 
@@ -106,7 +121,9 @@ def test_a_request_of_another_act_that_bears_the_name_is_not_taken_for_it(story,
     story.namespace("late")
     small.state.freeze()
     late = request_in(story.delete("late", at=story.replica()))
-    other = story.world.objects[path_of("changerequests", request_in(story.delete("team-0", at=small)))]
+    other = story.world.objects[
+        path_of("changerequests", request_in(story.delete("team-0", at=small)))
+    ]
     story.world.update("changerequests", late, lambda document: document.update(spec=other["spec"]))
     answer = story.delete("late", at=small)
     assert answer.reason is Reason.LIMITED, answer.message
@@ -169,14 +186,23 @@ def test_what_is_settled_makes_room(story, small, how):
             story.wait(timedelta(hours=24))
         case _:
             story.world.delete("namespaces", "team-0")
-    assert reasons(fill(story, small, 2, first=10)) == [Reason.PENDING, Reason.PENDING if how == "expired" else Reason.LIMITED]
+    assert reasons(fill(story, small, 2, first=10)) == [
+        Reason.PENDING,
+        Reason.PENDING if how == "expired" else Reason.LIMITED,
+    ]
 
 
 def ask_for_claims(story, replica, count, *, first=0):
     answers = []
     for name in [f"data-{number}" for number in range(first, first + count)]:
         story.world.create("persistentvolumeclaims", name, namespace="payments", spec={})
-        answers.append(replica.ask(story.world.deletion(KIRO_USER, "persistentvolumeclaims", name, namespace="payments")))
+        answers.append(
+            replica.ask(
+                story.world.deletion(
+                    KIRO_USER, "persistentvolumeclaims", name, namespace="payments"
+                )
+            )
+        )
     return answers
 
 
@@ -191,10 +217,15 @@ def test_nobody_waits_for_claims_that_a_human_has_deleted(story, small):
     assert reasons(ask_for_claims(story, small, 4)) == [Reason.PENDING] * 3 + [Reason.LIMITED]
     small.clock.skew = MINUTE
     story.world.update(
-        "persistentvolumeclaims", "data-0", lambda claim: claim["metadata"].update(deletionTimestamp="x"), namespace="payments"
+        "persistentvolumeclaims",
+        "data-0",
+        lambda claim: claim["metadata"].update(deletionTimestamp="x"),
+        namespace="payments",
     )
     story.world.delete("persistentvolumeclaims", "data-1", namespace="payments")
-    assert reasons(ask_for_claims(story, small, 3, first=10)) == [Reason.PENDING] * 2 + [Reason.LIMITED]
+    assert reasons(ask_for_claims(story, small, 3, first=10)) == [Reason.PENDING] * 2 + [
+        Reason.LIMITED
+    ]
 
 
 def test_at_the_limit_it_looks_at_each_target_now_and_then(story):
@@ -206,7 +237,11 @@ def test_at_the_limit_it_looks_at_each_target_now_and_then(story):
     ask_for_claims(story, many, 30)
     looks(many)
     many.live.broken = "target"
-    seen = [sorted(looks(many)) for _ in range(4) if ask_for_claims(story, many, 1, first=100 + _)[0].reason is Reason.LIMITED]
+    seen = [
+        sorted(looks(many))
+        for _ in range(4)
+        if ask_for_claims(story, many, 1, first=100 + _)[0].reason is Reason.LIMITED
+    ]
     assert [len(each) for each in seen] == [20, 10, 0, 0]
     assert len({*seen[0], *seen[1]}) == 30
 
@@ -238,14 +273,22 @@ def test_a_dry_run_is_a_dry_run(story, small):
 
 def test_sessions_that_only_a_glob_knows_share_one_room(story, small):
     story.agent("bots", subjects=[{"kind": "User", "name": "bot-*"}])
-    answers = [fill(story, small, 1, by=user(f"bot-{number}"), first=number)[0] for number in range(4)]
+    answers = [
+        fill(story, small, 1, by=user(f"bot-{number}"), first=number)[0] for number in range(4)
+    ]
     assert reasons(answers) == [Reason.PENDING] * 3 + [Reason.LIMITED]
 
 
 def test_minted_accounts_of_one_identity_share_a_bound(story, small):
     story.agent("crowd", subjects=[{"kind": "ServiceAccount", "namespace": "crowd", "name": "*"}])
     answers = [
-        fill(story, small, 1, by=user(f"system:serviceaccount:crowd:minted-{number}", "system:serviceaccounts"), first=number)[0]
+        fill(
+            story,
+            small,
+            1,
+            by=user(f"system:serviceaccount:crowd:minted-{number}", "system:serviceaccounts"),
+            first=number,
+        )[0]
         for number in range(17)
     ]
     assert reasons(answers) == [Reason.PENDING] * 15 + [Reason.LIMITED] * 2
@@ -256,7 +299,10 @@ def test_all_requesters_together_are_bounded(story):
     """Whoever forges reviews can be anybody."""
     one = story.replica(most=1)
     story.change("protectedenvironments", "default", protectFrom="People")
-    answers = [fill(story, one, 1, by=user(f"forged-{number}@example.com"), first=number)[0] for number in range(52)]
+    answers = [
+        fill(story, one, 1, by=user(f"forged-{number}@example.com"), first=number)[0]
+        for number in range(52)
+    ]
     assert reasons(answers) == [Reason.PENDING] * 50 + [Reason.LIMITED] * 2
     assert "50 change requests of all requesters together wait" in answers[-1].message
 
@@ -269,12 +315,18 @@ def test_a_human_past_the_limit_reads_the_same_facts(story, small):
 
 
 def test_what_nobody_has_to_sign_any_more_does_not_count(story, small):
-    story.environment("prod", protectFrom="People", namespaces={"selector": {"matchLabels": {"tier": "prod"}}})
+    story.environment(
+        "prod", protectFrom="People", namespaces={"selector": {"matchLabels": {"tier": "prod"}}}
+    )
     alice = user("alice@example.com")
     for number in range(4):
         story.namespace(f"shop-{number}", labels={"tier": "prod"})
-    assert reasons(story.delete(f"shop-{number}", by=alice, at=small) for number in range(4)) == [Reason.PENDING] * 3 + [Reason.LIMITED]
-    story.world.update("namespaces", "shop-0", lambda document: document["metadata"].update(labels={}))
+    assert reasons(story.delete(f"shop-{number}", by=alice, at=small) for number in range(4)) == [
+        Reason.PENDING
+    ] * 3 + [Reason.LIMITED]
+    story.world.update(
+        "namespaces", "shop-0", lambda document: document["metadata"].update(labels={})
+    )
     assert story.delete("shop-3", by=alice, at=small).reason is Reason.PENDING
 
 

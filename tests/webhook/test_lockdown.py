@@ -54,11 +54,16 @@ def test_it_takes_a_second_human_to_lift_it_whoever_asks(story):
     assert held.reason is Reason.PENDING
     assert story.delete().reason is Reason.LOCKED
     request = request_in(held)
-    (stored,) = [each for each in story.world.listed("changerequests") if each["metadata"]["name"] == request]
+    (stored,) = [
+        each for each in story.world.listed("changerequests") if each["metadata"]["name"] == request
+    ]
     assert stored["spec"]["change"]["lines"] == [f'spec.lockdownLifted: absent -> "{INCIDENT}"']
     assert story.sign(request).allowed
     assert story.sign(request, "carol").allowed  # who asks is nobody registered: one signature more
-    assert story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason is Reason.APPROVED
+    assert (
+        story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason
+        is Reason.APPROVED
+    )
     assert story.delete().reason is Reason.PENDING
 
 
@@ -67,14 +72,30 @@ def test_nor_can_one_human_lift_it_where_default_only_audits(story):
     story.environment("prod")
     story.change("protectedenvironments", "default", mode="Audit")
     lock(story)
-    assert story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason is Reason.PENDING
+    assert (
+        story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason
+        is Reason.PENDING
+    )
 
 
 def test_nor_during_a_trial_that_one_human_may_begin_and_end(story):
     lock(story)
-    assert story.write("protectedenvironments", "default", lambda document: document["spec"].update(mode="Audit"), by=ADMIN).allowed
-    assert story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason is Reason.PENDING
-    assert story.write("protectedenvironments", "default", lambda document: document["spec"].update(mode="Enforce"), by=ADMIN).allowed
+    assert story.write(
+        "protectedenvironments",
+        "default",
+        lambda document: document["spec"].update(mode="Audit"),
+        by=ADMIN,
+    ).allowed
+    assert (
+        story.write("protectedenvironments", "default", lifted(INCIDENT), by=ADMIN).reason
+        is Reason.PENDING
+    )
+    assert story.write(
+        "protectedenvironments",
+        "default",
+        lambda document: document["spec"].update(mode="Enforce"),
+        by=ADMIN,
+    ).allowed
     assert story.delete().reason is Reason.LOCKED
 
 
@@ -89,5 +110,10 @@ def test_the_next_incident_locks_again(story):
 def test_taking_the_number_out_again_is_free_and_locks_again(story):
     story.change("protectedenvironments", "default", lockdownLifted=INCIDENT)
     lock(story)
-    assert story.write("protectedenvironments", "default", lambda document: document["spec"].pop("lockdownLifted"), by=ADMIN).allowed
+    assert story.write(
+        "protectedenvironments",
+        "default",
+        lambda document: document["spec"].pop("lockdownLifted"),
+        by=ADMIN,
+    ).allowed
     assert story.delete().reason is Reason.LOCKED

@@ -16,12 +16,23 @@ from tests.support.world import path_of
 from tests.webhook._reviews import SECOND, approved, own
 
 ERIN = user("erin@example.com")
-RUNNING = ["deployments", "statefulsets", "daemonsets", "cronjobs", "services", "ingresses", "httproutes"]
+RUNNING = [
+    "deployments",
+    "statefulsets",
+    "daemonsets",
+    "cronjobs",
+    "services",
+    "ingresses",
+    "httproutes",
+]
 
 
 def made_by(who, label="agent"):
     """What the API server writes on a new object."""
-    return {"labels": {f"kube-countersign.dev/{label}": "x"}, "annotations": {"kube-countersign.dev/created-by": who.username}}
+    return {
+        "labels": {f"kube-countersign.dev/{label}": "x"},
+        "annotations": {"kube-countersign.dev/created-by": who.username},
+    }
 
 
 @pytest.fixture
@@ -34,7 +45,9 @@ def story():
 
 
 def put(story, plural, name="web", *, within="payments", by=KIRO_USER, **parts):
-    story.world.create(plural, name, namespace=within, **{"spec": {}, **(made_by(by) if by else {}), **parts})
+    story.world.create(
+        plural, name, namespace=within, **{"spec": {}, **(made_by(by) if by else {}), **parts}
+    )
 
 
 def delete(story, plural, name="web", *, within="payments", by=KIRO_USER):
@@ -65,7 +78,9 @@ def test_a_ground_of_another_environment_does_not_confirm_own_work(story):
     story.change("protectedenvironments", "default", approvals={"teams": ["storage"]})
     story.reviewer("dave", teams=["sre"])
     assert story.sign(request_in(delete(story, "persistentvolumeclaims", "signed")), "dave").allowed
-    assert delete(story, "persistentvolumeclaims", "signed").reason is Reason.PENDING, "nobody of the team storage has signed"
+    assert delete(story, "persistentvolumeclaims", "signed").reason is Reason.PENDING, (
+        "nobody of the team storage has signed"
+    )
 
 
 def test_an_environment_that_protects_data_alone_keeps_the_old_rule(story):
@@ -75,7 +90,9 @@ def test_an_environment_that_protects_data_alone_keeps_the_old_rule(story):
     assert story.delete("preview").reason is Reason.OWN_WORK
     put(story, "persistentvolumeclaims", "data", within="preview")
     assert story.delete("preview").reason is Reason.PENDING
-    assert delete(story, "persistentvolumeclaims", "data", within="preview").reason is Reason.PENDING
+    assert (
+        delete(story, "persistentvolumeclaims", "data", within="preview").reason is Reason.PENDING
+    )
 
 
 def test_data_of_others_without_a_claim_counts_there_too(story):
@@ -88,7 +105,9 @@ def test_data_of_others_without_a_claim_counts_there_too(story):
 
 
 def test_what_a_team_lists_is_never_own_work(story):
-    story.change("protectedenvironments", "default", resources=[{"group": "apps", "resource": "deployments"}])
+    story.change(
+        "protectedenvironments", "default", resources=[{"group": "apps", "resource": "deployments"}]
+    )
     put(story, "deployments")
     assert delete(story, "deployments").reason is Reason.PENDING
 
@@ -98,7 +117,9 @@ def test_what_people_made_is_not_their_agents_own_work(story):
     story.agent("assisted", subjects=[{"kind": "Group", "name": "via-agent"}])
     agent = user(ERIN.username, "via-agent")
     story.change("protectedenvironments", "default", protectFrom="People")
-    story.namespace("erins", annotations={"kube-countersign.dev/created-by": f"person:{ERIN.username}"})
+    story.namespace(
+        "erins", annotations={"kube-countersign.dev/created-by": f"person:{ERIN.username}"}
+    )
     put(story, "deployments", **made_by(user(f"person:{ERIN.username}"), "made-by"))
     assert story.delete("erins", by=agent).reason is Reason.PENDING
     assert delete(story, "deployments", by=agent).reason is Reason.PENDING
@@ -111,15 +132,31 @@ def test_what_people_made_is_not_their_agents_own_work(story):
 
 def database(story):
     """A StatefulSet, and the claim that its controller makes."""
-    put(story, "statefulsets", "db", within="preview", spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]})
-    put(story, "persistentvolumeclaims", "data-db-0", within="preview", by=None, spec={"volumeName": "pv-1"})
+    put(
+        story,
+        "statefulsets",
+        "db",
+        within="preview",
+        spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]},
+    )
+    put(
+        story,
+        "persistentvolumeclaims",
+        "data-db-0",
+        within="preview",
+        by=None,
+        spec={"volumeName": "pv-1"},
+    )
     story.world.create("persistentvolumes", "pv-1", spec={})
 
 
 def test_the_agent_that_made_it_cleans_it_up(story):
     database(story)
     put(story, "services", "db", within="preview")
-    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").reason is Reason.OWN_WORK
+    assert (
+        delete(story, "persistentvolumeclaims", "data-db-0", within="preview").reason
+        is Reason.OWN_WORK
+    )
     assert delete(story, "statefulsets", "db", within="preview").reason is Reason.OWN_WORK
     assert story.delete("preview").reason is Reason.OWN_WORK
 
@@ -127,39 +164,73 @@ def test_the_agent_that_made_it_cleans_it_up(story):
 def test_a_claim_without_its_set_is_nobodys(story):
     database(story)
     story.world.delete("statefulsets", "db", namespace="preview")
-    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").reason is Reason.PENDING
+    assert (
+        delete(story, "persistentvolumeclaims", "data-db-0", within="preview").reason
+        is Reason.PENDING
+    )
     assert story.delete("preview").reason is Reason.PENDING
 
 
 @pytest.mark.parametrize("wrong", ["", "maker", "claim", "set"])
 def test_the_mark_on_its_volume_remembers_who_made_a_claim(story, wrong):
     database(story)
-    uid = "another" if wrong == "claim" else story.world.get("persistentvolumeclaims", "data-db-0", namespace="preview")["metadata"]["uid"]
+    uid = (
+        "another"
+        if wrong == "claim"
+        else story.world.get("persistentvolumeclaims", "data-db-0", namespace="preview")[
+            "metadata"
+        ]["uid"]
+    )
     by = f"person:{KIRO_USER.username}" if wrong == "maker" else KIRO_USER.username
-    mark = KeptMark("preview", "data-db-0", uid, "Delete", f"own-work-{uid}", story.world.now + HOUR, by).written()
+    mark = KeptMark(
+        "preview", "data-db-0", uid, "Delete", f"own-work-{uid}", story.world.now + HOUR, by
+    ).written()
     story.world.update(
-        "persistentvolumes", "pv-1", lambda each: each["metadata"].update(labels={LABEL_KEPT: "true"}, annotations={LABEL_KEPT: mark})
+        "persistentvolumes",
+        "pv-1",
+        lambda each: each["metadata"].update(
+            labels={LABEL_KEPT: "true"}, annotations={LABEL_KEPT: mark}
+        ),
     )
     story.world.delete("statefulsets", "db", namespace="preview")
-    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").allowed is (wrong in ("", "set"))
+    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").allowed is (
+        wrong in ("", "set")
+    )
     story.wait(MINUTE)
     anew = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
-    put(story, "statefulsets", "db", within="preview", by=ERIN if wrong == "set" else KIRO_USER, spec=anew)
+    put(
+        story,
+        "statefulsets",
+        "db",
+        within="preview",
+        by=ERIN if wrong == "set" else KIRO_USER,
+        spec=anew,
+    )
     assert story.delete("preview").allowed is (not wrong)
-    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").allowed is (not wrong)
+    assert delete(story, "persistentvolumeclaims", "data-db-0", within="preview").allowed is (
+        not wrong
+    )
 
 
 def test_the_refusal_says_whose_work_it_is(story):
     put(story, "deployments", "erins", within="preview", by=ERIN)
     for _ in range(2):
-        assert '"erins" goes with it, and erin@example.com made that.' in story.delete("preview").message
-    assert "erin@example.com made it." in delete(story, "deployments", "erins", within="preview").message
+        assert (
+            '"erins" goes with it, and erin@example.com made that.'
+            in story.delete("preview").message
+        )
+    assert (
+        "erin@example.com made it."
+        in delete(story, "deployments", "erins", within="preview").message
+    )
 
 
 def test_a_set_over_claims_that_were_there_does_not_make_them_its_makers(story):
     put(story, "persistentvolumeclaims", "data-db-0", by=None)
     story.wait(MINUTE)
-    put(story, "statefulsets", "db", spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]})
+    put(
+        story, "statefulsets", "db", spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    )
     assert delete(story, "persistentvolumeclaims", "data-db-0").reason is Reason.PENDING
 
 
@@ -167,8 +238,19 @@ def test_a_decoy_set_does_not_take_the_new_claims_of_another(story):
     """The template `data-my` of a set `db` and the template `data` of a set `my-db` make claims of
     one name.
     """
-    put(story, "statefulsets", "db", spec={"volumeClaimTemplates": [{"metadata": {"name": "data-my"}}]})
-    put(story, "statefulsets", "my-db", by=None, spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]})
+    put(
+        story,
+        "statefulsets",
+        "db",
+        spec={"volumeClaimTemplates": [{"metadata": {"name": "data-my"}}]},
+    )
+    put(
+        story,
+        "statefulsets",
+        "my-db",
+        by=None,
+        spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]},
+    )
     put(story, "persistentvolumeclaims", "data-my-db-0", by=None)
     assert delete(story, "persistentvolumeclaims", "data-my-db-0").reason is Reason.PENDING
 
@@ -210,13 +292,18 @@ def test_the_claim_of_somebody_elses_pod_is_theirs(story):
     for within in ("payments", "preview"):
         put(story, "persistentvolumeclaims", "scratch", within=within, by=None)
         own(story, "persistentvolumeclaims", "scratch", "Pod", within=within)
-        assert delete(story, "persistentvolumeclaims", "scratch", within=within).reason is Reason.PENDING
+        assert (
+            delete(story, "persistentvolumeclaims", "scratch", within=within).reason
+            is Reason.PENDING
+        )
     assert story.delete("preview").reason is Reason.OWN_WORK
 
 
 def test_people_can_sign_where_nobody_may_see_who_made_it(story):
     """A ClusterRole from before an upgrade knows fewer kinds."""
-    story.main.api.failing["GET", "/apis/batch/v1/namespaces/preview/cronjobs"] = ApiError(403, "forbidden")
+    story.main.api.failing["GET", "/apis/batch/v1/namespaces/preview/cronjobs"] = ApiError(
+        403, "forbidden"
+    )
     assert story.delete("preview").reason is Reason.PENDING
 
 
@@ -233,7 +320,9 @@ def test_a_thousand_owners_are_not_read(story):
 # ── delete and recreate ───────────────────────────────────────────────────────────────────────────
 
 
-def test_a_namespace_in_the_place_of_a_signed_one_is_not_own_work_but_what_the_agent_puts_into_it_is(story):
+def test_a_namespace_in_the_place_of_a_signed_one_is_not_own_work_but_what_the_agent_puts_into_it_is(
+    story,
+):
     approved(story, "payments")
     assert story.delete("payments").allowed
     story.world.delete("namespaces", "payments")
@@ -255,18 +344,27 @@ def test_nor_for_a_replica_that_has_not_heard_of_the_signature(story, kind, by):
     story.namespace("payments", annotations=made_by(KIRO_USER)["annotations"])
     put(story, "deployments", "payments", by=by)
     within = "" if kind == "namespaces" else "payments"
-    assert behind.ask(story.world.deletion(by, kind, "payments", namespace=within)).reason is Reason.PENDING
+    assert (
+        behind.ask(story.world.deletion(by, kind, "payments", namespace=within)).reason
+        is Reason.PENDING
+    )
 
 
 def test_nor_is_what_replaces_something_that_its_maker_confirmed_by_a_touch(story):
     """An agent with erin's login could delete it otherwise, without her touch."""
     token = SoftwareAuthenticator("ed25519")
     story.change("protectedenvironments", "default", protectFrom="People", peopleConfirm=True)
-    story.reviewer("erin", keys=[], confirmingKeys=[{"name": "yubikey", "publicKey": token.public_key}])
-    assert story.sign(request_in(story.delete(by=ERIN)), "erin", verdict="Confirm", key=token).allowed
+    story.reviewer(
+        "erin", keys=[], confirmingKeys=[{"name": "yubikey", "publicKey": token.public_key}]
+    )
+    assert story.sign(
+        request_in(story.delete(by=ERIN)), "erin", verdict="Confirm", key=token
+    ).allowed
     assert story.delete(by=ERIN).reason is Reason.CONFIRMED
     story.world.delete("namespaces", "payments")
-    story.namespace("payments", annotations={"kube-countersign.dev/created-by": f"person:{ERIN.username}"})
+    story.namespace(
+        "payments", annotations={"kube-countersign.dev/created-by": f"person:{ERIN.username}"}
+    )
     assert story.delete(by=ERIN).reason is Reason.PENDING
 
 
@@ -283,17 +381,27 @@ def test_what_nobody_signed_for_may_be_made_anew(story):
 def scale(story, kind, replicas, *, subresource="scale", by=KIRO_USER):
     """The API server leaves zero out of a Scale."""
     live = story.world.objects[path_of(kind, "web", namespace="payments")]
-    old = {"metadata": {"name": "web", "uid": live["metadata"]["uid"]}, "spec": {"replicas": 3}} if subresource else live
+    old = (
+        {"metadata": {"name": "web", "uid": live["metadata"]["uid"]}, "spec": {"replicas": 3}}
+        if subresource
+        else live
+    )
     spec = {} if replicas is None else {"replicas": replicas}
-    asked = story.world.review(by, Operation.UPDATE, kind, "web", namespace="payments", old=old, new={**old, "spec": spec})
-    return Request(**{**{name: getattr(asked, name) for name in asked.__slots__}, "subresource": subresource})
+    asked = story.world.review(
+        by, Operation.UPDATE, kind, "web", namespace="payments", old=old, new={**old, "spec": spec}
+    )
+    return Request(
+        **{**{name: getattr(asked, name) for name in asked.__slots__}, "subresource": subresource}
+    )
 
 
 def test_giving_up_an_address_counts_as_deleting_the_service(story):
     put(story, "services", by=None, spec={"type": "LoadBalancer"})
     live = story.world.objects[path_of("services", "web", namespace="payments")]
     new = {**live, "spec": {"type": "ClusterIP"}}
-    asked = story.world.review(KIRO_USER, Operation.UPDATE, "services", "web", namespace="payments", old=live, new=new)
+    asked = story.world.review(
+        KIRO_USER, Operation.UPDATE, "services", "web", namespace="payments", old=live, new=new
+    )
     answer = story.main.ask(asked)
     assert answer.reason is Reason.PENDING
     assert "loses its address" in " ".join(answer.warnings)
@@ -316,7 +424,9 @@ def test_who_is_not_held_scales_as_before(story):
     put(story, "deployments", by=None)
     assert story.main.ask(scale(story, "deployments", None, by=ERIN)).allowed
     put(story, "statefulsets", by=None)
-    assert story.main.ask(scale(story, "statefulsets", 2)).allowed, "fewer replicas are ordinary work"
+    assert story.main.ask(scale(story, "statefulsets", 2)).allowed, (
+        "fewer replicas are ordinary work"
+    )
 
 
 def test_a_deployment_that_is_gone_cannot_be_signed_for(story):

@@ -51,7 +51,9 @@ def test_times_in_a_request_are_whole_seconds(story):
     (request,) = story.world.requests()
     assert request.expires_at.microsecond == 0
     assert f'expiresAt: "{written["spec"]["expiresAt"]}"' in request.statement
-    assert [written.expires_at for _, written in story.main.requests.asked] == [request.expires_at], "it is what was answered from"
+    assert [written.expires_at for _, written in story.main.requests.asked] == [
+        request.expires_at
+    ], "it is what was answered from"
 
 
 def test_more_to_lose_than_was_signed_for(story):
@@ -73,16 +75,28 @@ def test_an_approval_that_is_refused_is_not_stored(story):
         (story.sign(request, text="something else"), "SignatureRefused"),
         (story.sign("delete-namespace-none-00000000"), "NoSuchChangeRequest"),
     ):
-        assert (answer.allowed, answer.reason, cause(answer, "fault")) == (False, Reason.INVALID, fault)
+        assert (answer.allowed, answer.reason, cause(answer, "fault")) == (
+            False,
+            Reason.INVALID,
+            fault,
+        )
     assert story.world.listed("approvals") == []
     assert story.delete().reason is Reason.PENDING
 
 
 def test_an_approval_that_cannot_be_read(story):
-    asked = story.world.review(user("bob@example.com"), Operation.CREATE, "approvals", "x", new={"metadata": {"name": "x"}, "spec": {}})
+    asked = story.world.review(
+        user("bob@example.com"),
+        Operation.CREATE,
+        "approvals",
+        "x",
+        new={"metadata": {"name": "x"}, "spec": {}},
+    )
     answer = story.main.ask(asked)
     assert (answer.allowed, answer.reason) == (False, Reason.INVALID)
-    missing = story.main.ask(story.world.review(user("bob@example.com"), Operation.CREATE, "approvals", "x"))
+    missing = story.main.ask(
+        story.world.review(user("bob@example.com"), Operation.CREATE, "approvals", "x")
+    )
     assert (missing.allowed, missing.reason) == (False, Reason.UNKNOWN)
 
 
@@ -92,8 +106,13 @@ def test_one_rejection_ends_it_until_the_cool_off_is_over(story):
     answer = story.delete()
     assert (answer.allowed, answer.reason) == (False, Reason.REJECTED)
     assert "\ncarol rejected it. " in answer.message
-    assert "we need it" not in str(answer), "what people write may mean something to a tool that reads refusals"
-    assert f"changerequests.kube-countersign.dev {request} -o jsonpath='{{.status.message}}'" in answer.message
+    assert "we need it" not in str(answer), (
+        "what people write may mean something to a tool that reads refusals"
+    )
+    assert (
+        f"changerequests.kube-countersign.dev {request} -o jsonpath='{{.status.message}}'"
+        in answer.message
+    )
     story.wait(HOUR - SECOND)
     assert story.delete().reason is Reason.REJECTED
     assert len(story.world.requests()) == 1
@@ -114,30 +133,45 @@ def test_a_signature_from_before_a_change_of_the_target_does_not_fit_and_the_age
     story.world.create("deployments", "api", namespace="payments", spec={"replicas": 2})
 
     def delete(name="web"):
-        return story.main.ask(story.world.deletion(KIRO_USER, "deployments", name, namespace="payments"))
+        return story.main.ask(
+            story.world.deletion(KIRO_USER, "deployments", name, namespace="payments")
+        )
 
     first = request_in(delete())
     assert "previous round" not in delete().message
     assert story.sign(first).allowed
-    story.world.update("deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments")
+    story.world.update(
+        "deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments"
+    )
     for answer in (delete(), delete()):
         assert answer.reason is Reason.PENDING
         assert request_in(answer) != first
-        assert f"The previous round has ended: people signed {first}, but the target has changed since that request." in answer.message
+        assert (
+            f"The previous round has ended: people signed {first}, but the target has changed since that request."
+            in answer.message
+        )
     assert "previous round" not in delete("api").message, "nobody has signed for that one"
 
 
 def test_nobody_signs_for_the_deletion_of_what_was_changed_since(story):
     story.world.create("deployments", "web", namespace="payments", spec={"replicas": 2})
-    request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "deployments", "web", namespace="payments")))
-    story.world.update("deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments")
+    request = request_in(
+        story.main.ask(story.world.deletion(KIRO_USER, "deployments", "web", namespace="payments"))
+    )
+    story.world.update(
+        "deployments", "web", lambda each: each["spec"].update(paused=True), namespace="payments"
+    )
     answer = story.sign(request)
     assert (answer.allowed, answer.audit["fault"]) == (False, "RequestEnded")
     assert "web was changed after somebody had asked to delete it" in answer.message
     story.main.live.broken = "target"
-    assert story.sign(request, "carol").allowed, "we may have no right to read it; the deletion is compared all the same"
+    assert story.sign(request, "carol").allowed, (
+        "we may have no right to read it; the deletion is compared all the same"
+    )
     story.main.live.broken = ""
-    story.world.update("deployments", "web", lambda each: each["spec"].pop("paused"), namespace="payments")
+    story.world.update(
+        "deployments", "web", lambda each: each["spec"].pop("paused"), namespace="payments"
+    )
     assert story.sign(request).allowed
 
 
@@ -148,8 +182,16 @@ def test_the_log_and_a_metric_say_who_would_be_held(story):
     assert story.delete(by=user("alice@example.com")).reason is Reason.AUDIT
     assert shown(story.main.metrics)[TRIED] == 1
     record = json.loads(story.main.log.lines[-1])
-    assert (record["reason"], record["environments"], record["dryRun"]) == ("WouldRefuse", ["trial"], False)
-    assert (record["user"], record["kind"], record["operation"]) == ("alice@example.com", "Human", "DELETE")
+    assert (record["reason"], record["environments"], record["dryRun"]) == (
+        "WouldRefuse",
+        ["trial"],
+        False,
+    )
+    assert (record["user"], record["kind"], record["operation"]) == (
+        "alice@example.com",
+        "Human",
+        "DELETE",
+    )
     assert (record["target"]["resource"], record["target"]["name"]) == ("namespaces", "payments")
 
 
@@ -158,7 +200,10 @@ def test_the_log_says_what_goes_with_a_deletion_that_a_trial_lets_through(story)
     story.namespace("shop", claims=2, balancers=1)
     alice = user("alice@example.com")
     for deletion, losses in (
-        (story.world.deletion(alice, "persistentvolumeclaims", "data-0", namespace="shop"), {"volumes": 1}),
+        (
+            story.world.deletion(alice, "persistentvolumeclaims", "data-0", namespace="shop"),
+            {"volumes": 1},
+        ),
         (story.world.deletion(alice, "namespaces", "shop"), {"volumes": 2, "loadBalancers": 1}),
     ):
         assert story.main.ask(deletion).reason is Reason.AUDIT

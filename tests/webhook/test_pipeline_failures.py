@@ -33,7 +33,13 @@ def test_without_a_live_look_nothing_passes(story):
         assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
 
 
-@pytest.mark.parametrize(("what", "of"), [("target", ("persistentvolumeclaims", "data-0", "shop")), ("losses", ("namespaces", "shop", ""))])
+@pytest.mark.parametrize(
+    ("what", "of"),
+    [
+        ("target", ("persistentvolumeclaims", "data-0", "shop")),
+        ("losses", ("namespaces", "shop", "")),
+    ],
+)
 def test_a_count_or_a_read_that_fails_refuses_and_writes_nothing(story, what, of):
     story.namespace("shop", claims=1)
     story.main.live.broken = what
@@ -72,11 +78,16 @@ def test_a_slow_api_runs_into_the_deadline(story):
     story.main.live.seconds = 5.1
     assert story.delete().reason is Reason.UNABLE, "five seconds at the most"
     story.main.live.seconds = 2
-    assert story.main.ask(story.world.deletion(KIRO_USER, "namespaces", "payments"), seconds=1).reason is Reason.UNABLE
+    assert (
+        story.main.ask(story.world.deletion(KIRO_USER, "namespaces", "payments"), seconds=1).reason
+        is Reason.UNABLE
+    )
     story.wait(2 * HOUR)
     story.main.live.seconds = 3
     asked = story.world.deletion(KIRO_USER, "namespaces", "payments")
-    assert story.main.ask(asked, seconds=2).reason is Reason.UNABLE, "too little is left for the count"
+    assert story.main.ask(asked, seconds=2).reason is Reason.UNABLE, (
+        "too little is left for the count"
+    )
     assert len(story.world.requests()) == 1
 
 
@@ -87,10 +98,16 @@ def test_what_cannot_be_recorded_is_not_allowed(story):
         assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
         assert "could not be recorded" in answer.message
     metrics = shown(story.main.metrics)
-    assert metrics["countersign_decisions_unrecorded_total"] == metrics['countersign_undecided_total{cause="unable"}'] == 2
+    assert (
+        metrics["countersign_decisions_unrecorded_total"]
+        == metrics['countersign_undecided_total{cause="unable"}']
+        == 2
+    )
 
 
-@pytest.mark.parametrize("where", ["state.snapshot", "live.look", "clock.now", "requests.create", "log.append"])
+@pytest.mark.parametrize(
+    "where", ["state.snapshot", "live.look", "clock.now", "requests.create", "log.append"]
+)
 def test_an_exception_anywhere_is_a_refusal(story, monkeypatch, where):
     port, _, method = where.partition(".")
     if port != "requests":
@@ -108,12 +125,18 @@ def test_an_exception_anywhere_is_a_refusal(story, monkeypatch, where):
 
 
 def test_strange_requests_are_refused(story):
-    connect = story.world.review(KIRO_USER, Operation.CONNECT, "pods", "x", namespace="payments", new={"metadata": {}})
-    nameless = story.world.review(KIRO_USER, Operation.DELETE, "namespaces", "", old={"metadata": {}})
+    connect = story.world.review(
+        KIRO_USER, Operation.CONNECT, "pods", "x", namespace="payments", new={"metadata": {}}
+    )
+    nameless = story.world.review(
+        KIRO_USER, Operation.DELETE, "namespaces", "", old={"metadata": {}}
+    )
     for asked in (connect, nameless):
         answer = story.main.ask(asked)
         assert (answer.allowed, answer.reason) == (False, Reason.UNKNOWN)
-        assert (answer.audit["decision"], answer.chain["agents"]) == ("refuse", ["kiro"]), "the record says who it was all the same"
+        assert (answer.audit["decision"], answer.chain["agents"]) == ("refuse", ["kiro"]), (
+            "the record says who it was all the same"
+        )
 
 
 def test_a_first_refusal_of_a_namespace_reads_only_what_would_be_lost(story):
@@ -146,24 +169,49 @@ def test_what_could_not_be_decided_says_who_asked(story):
     approved(story)
     story.main.live.broken = "look"
     answer = story.delete()
-    assert answer.audit == {"decision": "refuse", "reason": "Unable", "agents": "kiro", "sponsors": "alice", "log": story.main.log.position}
-    assert answer.warnings == (f"countersign: {answer.message}", "countersign: recognised as agent kiro, run by alice")
+    assert answer.audit == {
+        "decision": "refuse",
+        "reason": "Unable",
+        "agents": "kiro",
+        "sponsors": "alice",
+        "log": story.main.log.position,
+    }
+    assert answer.warnings == (
+        f"countersign: {answer.message}",
+        "countersign: recognised as agent kiro, run by alice",
+    )
     assert answer.chain["agents"] == ["kiro"]
 
 
 def test_where_nothing_is_known_it_says_at_least_that(story):
     story.main.state.unable = "namespaces are not synced yet."
-    assert story.delete().audit == {"decision": "refuse", "reason": "Unable", "log": story.main.log.position}
+    assert story.delete().audit == {
+        "decision": "refuse",
+        "reason": "Unable",
+        "log": story.main.log.position,
+    }
 
 
 def test_an_approval_that_is_refused_says_who_brought_it_and_why(story):
     request = request_in(story.delete())
     answer = story.sign(request, "bob", creator=KIRO_USER)
-    assert (answer.audit["reason"], answer.audit["agents"], answer.audit["fault"]) == ("Invalid", "kiro", "ByAnAgent")
-    assert (answer.chain["changeRequest"], answer.chain["fault"], answer.chain["agents"]) == (request, "ByAnAgent", ["kiro"])
+    assert (answer.audit["reason"], answer.audit["agents"], answer.audit["fault"]) == (
+        "Invalid",
+        "kiro",
+        "ByAnAgent",
+    )
+    assert (answer.chain["changeRequest"], answer.chain["fault"], answer.chain["agents"]) == (
+        request,
+        "ByAnAgent",
+        ["kiro"],
+    )
 
 
 def test_a_setting_that_cannot_be_read_says_who_wrote_it(story):
     answer = story.write("reviewers", "dan", {"usernames": []}, by=ADMIN)
     assert answer.reason is Reason.INVALID
-    assert (answer.audit["decision"], answer.audit["reason"], answer.chain["kind"]) == ("refuse", "Invalid", "Human")
+    assert (answer.audit["decision"], answer.audit["reason"], answer.chain["kind"]) == (
+        "refuse",
+        "Invalid",
+        "Human",
+    )

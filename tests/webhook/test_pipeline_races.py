@@ -47,15 +47,35 @@ EVERY_AGENT = [{"kind": "ServiceAccount", "namespace": "agents", "name": "*"}]
 UNDOINGS = [
     ("a key is revoked", lambda story, _: story.change("reviewers", "bob", keys=[])),
     ("the reviewer is removed", lambda story, _: story.world.delete("reviewers", "bob")),
-    ("the signature is withdrawn", lambda story, request: story.sign(request, "carol", verdict="Reject")),
-    ("the signer becomes a sponsor", lambda story, _: story.change("agentidentities", "kiro", sponsors=["alice", "bob"])),
-    ("a second identity is sponsored by the signer", lambda story, _: story.agent("second", sponsors=("bob",), subjects=EVERY_AGENT)),
+    (
+        "the signature is withdrawn",
+        lambda story, request: story.sign(request, "carol", verdict="Reject"),
+    ),
+    (
+        "the signer becomes a sponsor",
+        lambda story, _: story.change("agentidentities", "kiro", sponsors=["alice", "bob"]),
+    ),
+    (
+        "a second identity is sponsored by the signer",
+        lambda story, _: story.agent("second", sponsors=("bob",), subjects=EVERY_AGENT),
+    ),
     ("the environment asks for two", rules(required=2)),
-    ("an environment is added", lambda story, _: story.environment("strict", approvals={"required": 2})),
+    (
+        "an environment is added",
+        lambda story, _: story.environment("strict", approvals={"required": 2}),
+    ),
     ("hardware keys only", rules(hardwareKeysOnly=True)),
     ("the window shrinks", later(rules(useWithin="1m"))),
-    ("a volume appears", lambda story, _: story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})),
-    ("the operator has cleaned up", later(lambda story, request: story.world.delete("changerequests", request))),
+    (
+        "a volume appears",
+        lambda story, _: story.world.create(
+            "persistentvolumeclaims", "late", namespace="payments", spec={}
+        ),
+    ),
+    (
+        "the operator has cleaned up",
+        later(lambda story, request: story.world.delete("changerequests", request)),
+    ),
 ]
 
 
@@ -73,13 +93,23 @@ def test_what_a_frozen_replica_has_not_heard(story, behind, undo):
 def own_work(story, _):
     marks = {"kube-countersign.dev/created-by": KIRO_USER.username}
     story.change("protectedenvironments", "default", ownWork="1h")
-    story.world.update("namespaces", "payments", lambda doc: doc["metadata"].update(annotations=marks))
+    story.world.update(
+        "namespaces", "payments", lambda doc: doc["metadata"].update(annotations=marks)
+    )
 
 
 LOOSER = [
     ("an agent was no agent", lambda story, _: story.world.delete("agentidentities", "kiro")),
-    ("a namespace was not protected", lambda story, _: story.change("protectedenvironments", "default", mode="Audit")),
-    ("it was excluded", lambda story, _: story.change("protectedenvironments", "default", namespaces={"exclude": ["payments"]})),
+    (
+        "a namespace was not protected",
+        lambda story, _: story.change("protectedenvironments", "default", mode="Audit"),
+    ),
+    (
+        "it was excluded",
+        lambda story, _: story.change(
+            "protectedenvironments", "default", namespaces={"exclude": ["payments"]}
+        ),
+    ),
     ("it was the agent's own", own_work),
 ]
 
@@ -98,12 +128,18 @@ def test_protection_that_a_frozen_replica_has_not_heard_of(story, behind, loosen
 
 
 def test_a_namespace_relabelled_into_protection(story, behind):
-    story.change("protectedenvironments", "default", namespaces={"selector": {"matchLabels": {"tier": "prod"}}})
+    story.change(
+        "protectedenvironments",
+        "default",
+        namespaces={"selector": {"matchLabels": {"tier": "prod"}}},
+    )
     story.world.create("persistentvolumeclaims", "data", namespace="payments", spec={})
     behind.state.freeze()
     asked = story.world.deletion(KIRO_USER, "persistentvolumeclaims", "data", namespace="payments")
     assert behind.ask(asked).allowed
-    story.world.update("namespaces", "payments", lambda doc: doc["metadata"].update(labels={"tier": "prod"}))
+    story.world.update(
+        "namespaces", "payments", lambda doc: doc["metadata"].update(labels={"tier": "prod"})
+    )
     assert not behind.ask(asked).allowed
 
 
@@ -170,7 +206,11 @@ def test_a_later_round_under_a_longer_name_is_found(story, behind):
     (request,) = story.world.requests()
     other = replace(request, requester=replace(request.requester, key="another"))
     second = next(names_of(replace(request, round=2)))
-    story.world.create("changerequests", second, spec=render_change_request(replace(other, statement=render(other)))["spec"])
+    story.world.create(
+        "changerequests",
+        second,
+        spec=render_change_request(replace(other, statement=render(other)))["spec"],
+    )
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
     longer = request_in(story.delete())
     assert longer not in (first, second)
@@ -245,7 +285,10 @@ def test_a_frozen_replica_knows_that_registration_has_closed(story, behind):
     behind.state.freeze()
     assert story.write("reviewers", "dave", reviewer_spec("dave"), by=ADMIN, at=behind).allowed
     approved(story)
-    assert story.write("reviewers", "mallory", reviewer_spec("mallory"), by=ADMIN, at=behind).reason is Reason.PENDING
+    assert (
+        story.write("reviewers", "mallory", reviewer_spec("mallory"), by=ADMIN, at=behind).reason
+        is Reason.PENDING
+    )
 
 
 def test_a_frozen_replica_sees_a_key_that_two_would_have(story, behind):

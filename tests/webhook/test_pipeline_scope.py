@@ -34,7 +34,10 @@ def test_audit_mode_lets_through_and_says_so(story):
 )
 def test_people_of_an_environment_that_came_later_can_sign(story, plural, name, home):
     """It holds the change back now, so the round would wait for them in vain."""
-    listed = [{"group": "", "resource": "configmaps"}, {"group": "argoproj.io", "resource": "rollouts"}]
+    listed = [
+        {"group": "", "resource": "configmaps"},
+        {"group": "argoproj.io", "resource": "rollouts"},
+    ]
     rules = {"protectFrom": "People", "resources": listed}
     story.change("protectedenvironments", "default", **rules, approvals={"teams": ["storage"]})
     story.reviewer("sam", teams=["storage"])
@@ -52,7 +55,9 @@ def test_people_of_an_environment_that_came_later_can_sign(story, plural, name, 
 
 
 def claim(story, name="data-0", *, within="shop", by=KIRO_USER):
-    return story.main.ask(story.world.deletion(by, "persistentvolumeclaims", name, namespace=within)).reason
+    return story.main.ask(
+        story.world.deletion(by, "persistentvolumeclaims", name, namespace=within)
+    ).reason
 
 
 def test_an_approved_namespace_covers_what_is_inside_it(story):
@@ -73,7 +78,10 @@ def test_an_approved_namespace_covers_what_is_inside_it(story):
 def test_a_claim_and_a_volume_are_signed_for_alone(story):
     story.namespace("shop", claims=1)
     story.world.create("persistentvolumes", "pv", spec={"claimRef": {"namespace": "shop"}})
-    for plural, name, home in (("persistentvolumeclaims", "data-0", "shop"), ("persistentvolumes", "pv", "")):
+    for plural, name, home in (
+        ("persistentvolumeclaims", "data-0", "shop"),
+        ("persistentvolumes", "pv", ""),
+    ):
         asked = story.world.deletion(KIRO_USER, plural, name, namespace=home)
         request = request_in(story.main.ask(asked))
         assert story.world.snapshot().requests[request].losses.volumes == 1
@@ -82,21 +90,29 @@ def test_a_claim_and_a_volume_are_signed_for_alone(story):
     assert story.delete("shop").reason is Reason.PENDING
 
 
-@pytest.mark.parametrize(("group", "plural"), [("autoscaling", "horizontalpodautoscalers"), ("argoproj.io", "rollouts")])
+@pytest.mark.parametrize(
+    ("group", "plural"), [("autoscaling", "horizontalpodautoscalers"), ("argoproj.io", "rollouts")]
+)
 def test_a_listed_object_with_a_new_owner_is_held_like_its_deletion(story, group, plural):
     """The garbage collector deletes it together with that owner."""
-    story.environment("apps", protectFrom="People", resources=[{"group": group, "resource": plural}])
+    story.environment(
+        "apps", protectFrom="People", resources=[{"group": group, "resource": plural}]
+    )
     dave = user("dave@example.com")
     old = story.world.create(plural, "web", namespace="payments", spec={})
     owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "any", "uid": "any"}
     new = {**old, "metadata": {**old["metadata"], "ownerReferences": [owner]}}
-    asked = story.world.review(dave, Operation.UPDATE, plural, "web", namespace="payments", old=old, new=new)
+    asked = story.world.review(
+        dave, Operation.UPDATE, plural, "web", namespace="payments", old=old, new=new
+    )
     request = request_in(story.main.ask(asked))
     assert story.world.snapshot().requests[request].operation == "DELETE"
     for reviewer in ("alice", "bob"):
         assert story.sign(request, by=reviewer).allowed
     assert story.main.ask(asked).reason is Reason.APPROVED
-    unchanged = story.world.review(dave, Operation.UPDATE, plural, "web", namespace="payments", old=new, new=new)
+    unchanged = story.world.review(
+        dave, Operation.UPDATE, plural, "web", namespace="payments", old=new, new=new
+    )
     if plural != "rollouts":  # of other kinds, the API server sends only updates with a new owner
         assert story.main.ask(unchanged).reason is Reason.NOT_HELD
 
@@ -126,7 +142,9 @@ def test_a_request_names_all_environments_that_hold_what_goes(story):
     story.namespace("shop", claims=1)
     story.world.create("rollouts", "web", namespace="shop", spec={})
     own(story, "persistentvolumeclaims", "data-0", "rollouts", within="shop")
-    request = request_in(story.main.ask(story.world.deletion(KIRO_USER, "rollouts", "web", namespace="shop")))
+    request = request_in(
+        story.main.ask(story.world.deletion(KIRO_USER, "rollouts", "web", namespace="shop"))
+    )
     assert story.world.snapshot().requests[request].environments == ("apps", "default")
 
 
@@ -150,7 +168,10 @@ def test_a_dry_run_names_the_touch_that_would_do(story):
     assert "touched" not in story.delete(by=alice, dry_run=True).message
     key = {"name": "yubikey", "publicKey": SoftwareAuthenticator("ed25519").public_key}
     story.change("reviewers", "alice", confirmingKeys=[key])
-    assert "or until you have touched your confirming key" in story.delete(by=alice, dry_run=True).message
+    assert (
+        "or until you have touched your confirming key"
+        in story.delete(by=alice, dry_run=True).message
+    )
     assert "touched" not in story.delete(dry_run=True).message
 
 
@@ -176,16 +197,28 @@ def test_taking_a_namespace_out_of_an_environment(story):
     assert 'metadata.labels.tier: "prod" -> absent' in request.change.lines
     assert story.sign(request.meta.name).allowed
     elsewhere = lambda doc: doc["metadata"].update(labels={"tier": "dev"})  # noqa: E731  # a change to an object reads best on one line
-    assert story.write("namespaces", "shop", elsewhere, by=KIRO_USER).reason is Reason.PENDING, "another change"
+    assert story.write("namespaces", "shop", elsewhere, by=KIRO_USER).reason is Reason.PENDING, (
+        "another change"
+    )
     assert story.write("namespaces", "shop", out, by=KIRO_USER).reason is Reason.APPROVED
-    story.world.update("changerequests", request.meta.name, lambda doc: doc.update(status={"outcome": "Executed"}))
-    story.world.update("namespaces", "shop", lambda doc: doc["metadata"].update(labels=PROD | {"owner": "kiro"}))
-    assert story.write("namespaces", "shop", out, by=KIRO_USER).reason is Reason.PENDING, "a person has undone it"
+    story.world.update(
+        "changerequests", request.meta.name, lambda doc: doc.update(status={"outcome": "Executed"})
+    )
+    story.world.update(
+        "namespaces", "shop", lambda doc: doc["metadata"].update(labels=PROD | {"owner": "kiro"})
+    )
+    assert story.write("namespaces", "shop", out, by=KIRO_USER).reason is Reason.PENDING, (
+        "a person has undone it"
+    )
 
 
 def test_every_answer_is_recorded_and_counted(story):
     before = len(story.main.log.lines)
     approved(story)
     assert story.delete().allowed
-    assert len(story.main.log.lines) - before == shown(story.main.metrics)["countersign_decision_seconds_count"] == 3
+    assert (
+        len(story.main.log.lines) - before
+        == shown(story.main.metrics)["countersign_decision_seconds_count"]
+        == 3
+    )
     assert '"decision":"Allow"' in story.main.log.lines[-1].replace(" ", "")

@@ -29,7 +29,9 @@ def errors(count):
     subjects = [{"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}]
     new = {"metadata": {"name": "another"}, "spec": {"sponsors": ["alice"], "subjects": subjects}}
     request = World().review(user("admin"), Operation.CREATE, "agentidentities", "another", new=new)
-    return JUDGE.judge(request, classify(request), Snapshot(Cluster("prod", "uid"), identities=identities), NOW, {}).findings.errors
+    return JUDGE.judge(
+        request, classify(request), Snapshot(Cluster("prod", "uid"), identities=identities), NOW, {}
+    ).findings.errors
 
 
 def test_an_identity_past_the_last_shard_is_refused_with_the_remedy():

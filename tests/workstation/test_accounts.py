@@ -13,8 +13,15 @@ ACCOUNTS = ("agents/claude", "agents/default", "ci/bot", "ci/default")
 
 
 def identity(*subjects):
-    named = [dict(zip(("namespace", "name"), each.split("/"), strict=True), kind="ServiceAccount") for each in subjects]
-    return {"kind": "AgentIdentity", "metadata": {"name": "claude"}, "spec": {"subjects": [*named, {"kind": "User", "name": "a*"}]}}
+    named = [
+        dict(zip(("namespace", "name"), each.split("/"), strict=True), kind="ServiceAccount")
+        for each in subjects
+    ]
+    return {
+        "kind": "AgentIdentity",
+        "metadata": {"name": "claude"},
+        "spec": {"subjects": [*named, {"kind": "User", "name": "a*"}]},
+    }
 
 
 @pytest.mark.parametrize(
@@ -34,7 +41,13 @@ def test_only_what_is_absent_is_named(subject, ends):
 
 
 def told(identity, created=(), **answers):
-    accounts = [{"kind": "ServiceAccount", "metadata": dict(zip(("namespace", "name"), each.split("/"), strict=True))} for each in ACCOUNTS]
+    accounts = [
+        {
+            "kind": "ServiceAccount",
+            "metadata": dict(zip(("namespace", "name"), each.split("/"), strict=True)),
+        }
+        for each in ACCOUNTS
+    ]
     cluster = FakeKubectl(*accounts, **answers)
     warn_of_absent_accounts(cluster, cluster.printing(), identity, created)
     return cluster.shown
@@ -47,4 +60,6 @@ def test_one_that_is_made_with_the_agent_is_there():
 def test_who_may_not_look_is_told_that():
     forbidden = KubectlError("no", "Error from server (Forbidden): ... cannot list resource")
     answers = {("get", "serviceaccounts", "--all-namespaces"): forbidden}
-    assert told(identity("agents/claude"), answers=answers).startswith("You may not list ServiceAccounts")
+    assert told(identity("agents/claude"), answers=answers).startswith(
+        "You may not list ServiceAccounts"
+    )

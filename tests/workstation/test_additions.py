@@ -13,7 +13,12 @@ from countersign.workstation.kubectl import KubectlError
 from countersign.workstation.terminal import NoTerminalError
 from tests.support.fake_kubectl import FakeKubectl
 
-WAIT = ("wait", "--for=condition=InForce", "agentidentities.kube-countersign.dev/kiro", "--timeout=60s")
+WAIT = (
+    "wait",
+    "--for=condition=InForce",
+    "agentidentities.kube-countersign.dev/kiro",
+    "--timeout=60s",
+)
 
 
 @pytest.fixture(autouse=True)
@@ -22,7 +27,12 @@ def _words_alone(monkeypatch):
 
 
 def reviewer(**spec):
-    return {"apiVersion": "kube-countersign.dev/v1alpha1", "kind": "Reviewer", "metadata": {"name": "bob"}, "spec": spec}
+    return {
+        "apiVersion": "kube-countersign.dev/v1alpha1",
+        "kind": "Reviewer",
+        "metadata": {"name": "bob"},
+        "spec": spec,
+    }
 
 
 def test_it_is_shown_before_it_is_asked():
@@ -39,7 +49,9 @@ def test_scripts_hear_how_they_can_agree(monkeypatch):
     monkeypatch.setattr(additions, "kubectl_of", lambda _: cluster)
     parser = argparse.ArgumentParser()
     additions.add_flags(parser)
-    with pytest.raises(NoTerminalError, match="with --yes, or print it with --dry-run=client -o yaml"):
+    with pytest.raises(
+        NoTerminalError, match="with --yes, or print it with --dry-run=client -o yaml"
+    ):
         additions.submit(parser.parse_args([]), [reviewer(usernames=["bob"])])
     assert cluster.written == []
     assert additions.submit(parser.parse_args(["-y"]), [reviewer(usernames=["bob"])]) == 0
@@ -56,7 +68,9 @@ def test_whatever_is_no_yes_changes_nothing(answer):
 def test_what_exists_loses_nothing():
     old = {"name": "old", "publicKey": "ssh-ed25519 AAAA"}
     new = {"name": "new", "publicKey": "ssh-ed25519 BBBB"}
-    live = reviewer(usernames=["bob@example.com"], keys=[old]) | {"status": {"observedGeneration": 1}}
+    live = reviewer(usernames=["bob@example.com"], keys=[old]) | {
+        "status": {"observedGeneration": 1}
+    }
     cluster = FakeKubectl(live)
     add(cluster, cluster.typing("y"), [reviewer(keys=[new])])
     assert cluster.written == [("patch", reviewer(usernames=["bob@example.com"], keys=[old, new]))]
@@ -73,7 +87,12 @@ def test_what_takes_the_place_of_the_old():
     add(cluster, cluster.typing("y"), [new], replace=True)
     assert cluster.written == [("patch", new)]
     _, _, difference = cluster.shown.partition("Reviewer bob exists. This changes:\n")
-    assert [line.split()[-1] for line in difference.splitlines()[:4]] == ["old", "AAAA", "new", "BBBB"]
+    assert [line.split()[-1] for line in difference.splitlines()[:4]] == [
+        "old",
+        "AAAA",
+        "new",
+        "BBBB",
+    ]
     assert [line[0] for line in difference.splitlines()[:4]] == ["-", "-", "+", "+"]
 
 
@@ -99,14 +118,20 @@ def test_what_is_changed_in_the_last_moment_conflicts():
 
 def test_an_agent_gets_no_rights_before_it_is_known_as_one():
     documents = agent_documents("kiro", ["alice"], new_namespace=True)
-    cluster = FakeKubectl(documents[0], answers={WAIT: KubectlError("", "error: timed out waiting for the condition")})
+    cluster = FakeKubectl(
+        documents[0], answers={WAIT: KubectlError("", "error: timed out waiting for the condition")}
+    )
     for _ in range(2):
-        with pytest.raises(KubectlError, match=r"not in force after a minute(?s:.*) run the same line again"):
+        with pytest.raises(
+            KubectlError, match=r"not in force after a minute(?s:.*) run the same line again"
+        ):
             add(cluster, cluster.typing("y"), documents)
     assert [each["kind"] for _, each in cluster.written] == ["ServiceAccount", "AgentIdentity"]
     cluster.answers[WAIT] = "condition met"
     add(cluster, cluster.typing("y"), documents)
-    assert [each["kind"] for _, each in cluster.written[2:]] == ["ClusterRoleBinding"], "done again, it goes on where it stopped"
+    assert [each["kind"] for _, each in cluster.written[2:]] == ["ClusterRoleBinding"], (
+        "done again, it goes on where it stopped"
+    )
 
 
 def test_an_account_that_does_not_exist_is_told_before_it_is_asked():
@@ -129,14 +154,19 @@ def test_what_the_api_server_would_refuse_is_not_asked_about():
     [
         (True, 'Warning: unknown field "spec.teams"\nerror: 1 warning received'),
         (True, 'Warning: unknown field "spec.teams"\nError from server (Forbidden): DRY RUN'),
-        (False, 'Error from server (BadRequest): strict decoding error: unknown field "spec.teams"'),
+        (
+            False,
+            'Error from server (BadRequest): strict decoding error: unknown field "spec.teams"',
+        ),
     ],
 )
 def test_an_older_cluster_gets_no_half_of_a_change(exists, said):
     cluster = FakeKubectl(*[reviewer(usernames=["bob"])] * exists)
     with (
         patch.object(cluster, "text" if exists else "write", side_effect=KubectlError(said, said)),
-        pytest.raises(CountersignError, match=r"older Countersign, which does not know spec\.teams"),
+        pytest.raises(
+            CountersignError, match=r"older Countersign, which does not know spec\.teams"
+        ),
     ):
         add(cluster, cluster.typing("y"), [reviewer(usernames=["bob", "robert"], teams=["sre"])])
     assert cluster.written == []

@@ -15,7 +15,11 @@ KIRO = Account("agents", "kiro")
 
 def server(seen):
     """Sees somebody, or says something else, when it is asked with the agent's login."""
-    return FakeKubectl(username=seen) if isinstance(seen, str) else FakeKubectl(answers={("auth", "whoami"): seen})
+    return (
+        FakeKubectl(username=seen)
+        if isinstance(seen, str)
+        else FakeKubectl(answers={("auth", "whoami"): seen})
+    )
 
 
 def test_the_agent_is_itself():
@@ -27,14 +31,21 @@ def test_the_agent_is_itself():
 @pytest.mark.parametrize(
     ("seen", "says"),
     [
-        pytest.param("alice@example.com", r"would act as alice@example\.com.*--context NAME", id="a proxy logs the person in"),
+        pytest.param(
+            "alice@example.com",
+            r"would act as alice@example\.com.*--context NAME",
+            id="a proxy logs the person in",
+        ),
         pytest.param(
             KubectlError("…", "error: You must be logged in to the server (Unauthorized)"),
             "takes only its own logins.*--context NAME",
             id="a proxy refuses other tokens",
         ),
         pytest.param(
-            KubectlError("…", 'getting credentials: plugin "/usr/bin/cat" not allowed: policy set to "DenyAll"'),
+            KubectlError(
+                "…",
+                'getting credentials: plugin "/usr/bin/cat" not allowed: policy set to "DenyAll"',
+            ),
             "kuberc.*docs/agents.md",
             id="the person lets no program log in",
         ),
@@ -56,4 +67,9 @@ def test_whoever_else_it_would_be_is_told(seen, says):
     ],
 )
 def test_a_token_is_renewed_after_a_third_of_its_time(now, seconds):
-    assert renewal_in("2026-12-21T07:00:00Z", datetime.fromisoformat(f"2026-12-21T{now}").replace(tzinfo=UTC)) == seconds
+    assert (
+        renewal_in(
+            "2026-12-21T07:00:00Z", datetime.fromisoformat(f"2026-12-21T{now}").replace(tzinfo=UTC)
+        )
+        == seconds
+    )

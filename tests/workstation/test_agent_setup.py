@@ -15,5 +15,9 @@ def test_rights_are_a_role_of_the_chart_where_the_agent_works():
         ("RoleBinding", "web"),
         ("ClusterRoleBinding", None),
     ]
-    roles = {each["metadata"]["name"] for each in yaml.safe_load_all(MANIFESTS.read_text()) if each["kind"] == "ClusterRole"}
+    roles = {
+        each["metadata"]["name"]
+        for each in yaml.safe_load_all(MANIFESTS.read_text())
+        if each["kind"] == "ClusterRole"
+    }
     assert {each["roleRef"]["name"] for each in bindings} <= roles

@@ -49,7 +49,12 @@ def test_credentials_are_known_by_their_names_and_what_an_agent_needs_stays():
 
 @pytest.mark.parametrize(
     ("url", "is_login"),
-    [("redis://:secret@db/0", True), ("postgres://me:secret@db/x", True), ("ssh://git@example.com/x", False), ("http://db:80/a@b", False)],
+    [
+        ("redis://:secret@db/0", True),
+        ("postgres://me:secret@db/x", True),
+        ("ssh://git@example.com/x", False),
+        ("http://db:80/a@b", False),
+    ],
 )
 def test_a_login_in_a_url_is_one(url, is_login):
     assert child.credentials_in({"DATABASE": url}) == ["DATABASE"] * is_login
@@ -83,7 +88,10 @@ def test_renewed_while_it_runs_and_not_after(tmp_path):
 
 
 def test_what_nohup_ignores_ends_neither_us_nor_the_child():
-    done = subprocess.run(["/bin/sh", "-c", 'trap \'\' HUP INT; exec "$0" -c "$1"', sys.executable, HANGING_UP], check=False)
+    done = subprocess.run(
+        ["/bin/sh", "-c", 'trap \'\' HUP INT; exec "$0" -c "$1"', sys.executable, HANGING_UP],
+        check=False,
+    )
     assert done.returncode == 3
 
 

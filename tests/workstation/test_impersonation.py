@@ -13,7 +13,11 @@ MARKED = {"spec": {"subjects": [{"kind": "Group", "name": "via-agent"}]}}
 
 
 def login(**user):
-    return FakeKubectl(answers={CONTEXT: {"contexts": [{"name": "mine"}], "users": [{"name": "frank", "user": user}]}})
+    return FakeKubectl(
+        answers={
+            CONTEXT: {"contexts": [{"name": "mine"}], "users": [{"name": "frank", "user": user}]}
+        }
+    )
 
 
 def test_a_mark_that_is_itself_an_impersonation_holds_nobody():
@@ -28,6 +32,11 @@ def test_no_answer_is_no_comfort():
 
 def test_of_an_account_the_operator_knows_it():
     identity = agent_documents("kiro", ["alice"])[1]
-    status = {"conditions": [{"type": "Held", "status": "False", "message": "CanImpersonate everywhere"}]}
+    status = {
+        "conditions": [{"type": "Held", "status": "False", "message": "CanImpersonate everywhere"}]
+    }
     assert why_not_held(login(), identity, "") == ""
-    assert why_not_held(login(), {**identity, "status": status}, "") == "NOT HELD: CanImpersonate everywhere"
+    assert (
+        why_not_held(login(), {**identity, "status": status}, "")
+        == "NOT HELD: CanImpersonate everywhere"
+    )

@@ -33,9 +33,15 @@ def test_warnings_of_a_write_are_shown(kubectl_says, capsys):
 
 
 @pytest.mark.parametrize("seconds", [0, 1.2])
-def test_warnings_of_a_command_that_the_person_sees_are_shown_once(tmp_path, monkeypatch, capsys, seconds):
+def test_warnings_of_a_command_that_the_person_sees_are_shown_once(
+    tmp_path, monkeypatch, capsys, seconds
+):
     """At once if it goes on, otherwise at its end."""
-    install(tmp_path, monkeypatch, f"echo 'Warning: it is gone for good' >&2\nsleep {seconds}\necho 'Warning: the last' >&2")
+    install(
+        tmp_path,
+        monkeypatch,
+        f"echo 'Warning: it is gone for good' >&2\nsleep {seconds}\necho 'Warning: the last' >&2",
+    )
     Kubectl().show("delete", "namespace", "shop")
     assert capsys.readouterr().err == "Warning: it is gone for good\nWarning: the last\n"
 
@@ -43,11 +49,23 @@ def test_warnings_of_a_command_that_the_person_sees_are_shown_once(tmp_path, mon
 @pytest.mark.parametrize(
     ("answer", "told"),
     [
-        ("The connection to the server localhost:8080 was refused - did you specify the right host or port?", "No cluster is configured"),
-        ('error: the server doesn\'t have a resource type "changerequests"', "Countersign is not installed on this cluster"),
-        ("error: You must be logged in to the server (Unauthorized)", "The API server does not accept your credentials. Log in again"),
+        (
+            "The connection to the server localhost:8080 was refused - did you specify the right host or port?",
+            "No cluster is configured",
+        ),
+        (
+            'error: the server doesn\'t have a resource type "changerequests"',
+            "Countersign is not installed on this cluster",
+        ),
+        (
+            "error: You must be logged in to the server (Unauthorized)",
+            "The API server does not accept your credentials. Log in again",
+        ),
         (RBAC, f"{RBAC}\nReviewers need the ClusterRole countersign-reviewer"),
-        (OURS, "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval."),
+        (
+            OURS,
+            "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
+        ),
         ("error: something new", "error: something new"),
         ("", "kubectl failed without an error message."),
     ],
@@ -64,7 +82,10 @@ def test_an_error_names_the_remedy(kubectl_says, answer, told):
 @pytest.mark.parametrize(
     ("answer", "passes"),
     [
-        ("The connection to the server shop:6443 was refused - did you specify the right host or port?", True),
+        (
+            "The connection to the server shop:6443 was refused - did you specify the right host or port?",
+            True,
+        ),
         ("Unable to connect to the server: dial tcp: lookup shop: no such host", True),
         ("Error from server (ServiceUnavailable): apiserver is shutting down", True),
         ("Error from server: etcdserver: leader changed", True),
@@ -105,11 +126,19 @@ def test_there_is_no_kubectl(monkeypatch):
 @pytest.mark.parametrize(
     ("settings", "counts"),
     [
-        pytest.param("defaults: [{command: delete, options: [{name: interactive, default: 'true'}]}]", "off", id="a deletion would wait"),
-        pytest.param("credentialPluginPolicy: DenyAll", "unset", id="which programs may log in still counts"),
+        pytest.param(
+            "defaults: [{command: delete, options: [{name: interactive, default: 'true'}]}]",
+            "off",
+            id="a deletion would wait",
+        ),
+        pytest.param(
+            "credentialPluginPolicy: DenyAll", "unset", id="which programs may log in still counts"
+        ),
     ],
 )
-def test_the_persons_defaults_for_kubectl_do_not_change_our_calls(settings, counts, tmp_path, monkeypatch):
+def test_the_persons_defaults_for_kubectl_do_not_change_our_calls(
+    settings, counts, tmp_path, monkeypatch
+):
     (tmp_path / ".kube").mkdir()
     (tmp_path / ".kube/kuberc").write_text(settings)
     install(tmp_path, monkeypatch, 'printf "${KUBERC:-unset}"')

@@ -36,7 +36,9 @@ print(at_once(*[lambda: kubectl.read("get", "something")] * 3))
 @pytest.fixture
 def home(tmp_path, monkeypatch):
     install(tmp_path, monkeypatch, KUBECTL)
-    (tmp_path / "config").write_text("users:\n- name: bob\n  user:\n    exec:\n      command: login\n")
+    (tmp_path / "config").write_text(
+        "users:\n- name: bob\n  user:\n    exec:\n      command: login\n"
+    )
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     return tmp_path
 
@@ -46,7 +48,12 @@ def three_times(kubectl):
 
 
 def test_the_person_sees_the_question_at_once_and_logs_in_once(home):
-    with subprocess.Popen([sys.executable, "-c", THREE_CALLS], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as command:
+    with subprocess.Popen(
+        [sys.executable, "-c", THREE_CALLS],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+    ) as command:
         assert command.stderr.read(len(QUESTION)) == QUESTION
         (home / "in").touch()
         assert command.stdout.read() == "[{}, {}, {}]\n"
@@ -82,9 +89,9 @@ def test_an_answer_of_the_api_server_is_no_failed_login(home):
 
 
 def test_a_login_program_may_ask_at_the_keyboard_unless_an_agent_has_it(home):
-    script = (
-        "from countersign.workstation.kubectl import Kubectl\nprint([each.text('ask') for each in (Kubectl().unattended(), Kubectl())])"
-    )
+    script = "from countersign.workstation.kubectl import Kubectl\nprint([each.text('ask') for each in (Kubectl().unattended(), Kubectl())])"
     (home / "in").touch()
-    done = subprocess.run([sys.executable, "-c", script], input="123456\n", capture_output=True, text=True, check=True)
+    done = subprocess.run(
+        [sys.executable, "-c", script], input="123456\n", capture_output=True, text=True, check=True
+    )
     assert done.stdout == "['', '123456']\n"

@@ -7,8 +7,16 @@ from hypothesis import strategies as st
 from countersign.workstation.manifest_yaml import to_yaml
 
 _TEXT = st.text(st.characters(codec="utf-8"))
-_SCALAR = st.none() | st.booleans() | st.integers() | _TEXT | st.sampled_from(["yes", "No", "null", "1e3", "a: b", "a #b", "- a", "~", ""])
-_TREE = st.recursive(_SCALAR, lambda inner: st.lists(inner) | st.dictionaries(_TEXT, inner), max_leaves=12)
+_SCALAR = (
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | _TEXT
+    | st.sampled_from(["yes", "No", "null", "1e3", "a: b", "a #b", "- a", "~", ""])
+)
+_TREE = st.recursive(
+    _SCALAR, lambda inner: st.lists(inner) | st.dictionaries(_TEXT, inner), max_leaves=12
+)
 
 
 @given(st.lists(st.dictionaries(_TEXT, _TREE, min_size=1), min_size=1, max_size=3))
@@ -19,7 +27,11 @@ def test_yaml_reads_back_what_was_written(documents):
 def test_it_looks_as_people_write_it():
     document = {
         "kind": "Reviewer",
-        "spec": {"teams": ["sre"], "keys": [{"name": "laptop", "publicKey": "ssh-ed25519 AAAA+/="}], "required": 2},
+        "spec": {
+            "teams": ["sre"],
+            "keys": [{"name": "laptop", "publicKey": "ssh-ed25519 AAAA+/="}],
+            "required": 2,
+        },
     }
     assert to_yaml([document, {"kind": "on"}]) == (
         'kind: Reviewer\nspec:\n  teams:\n  - sre\n  keys:\n  - name: laptop\n    publicKey: ssh-ed25519 AAAA+/=\n  required: 2\n---\nkind: "on"\n'

@@ -107,7 +107,9 @@ def test_a_server_that_nobody_vouches_for(forge, monkeypatch):
         keys_at(f"{forge}/bob.keys")
 
 
-@pytest.mark.parametrize("url", ["http://127.0.0.1:9/bob.keys", "file:///etc/passwd", "ftp://127.0.0.1/x"])
+@pytest.mark.parametrize(
+    "url", ["http://127.0.0.1:9/bob.keys", "file:///etc/passwd", "ftp://127.0.0.1/x"]
+)
 def test_only_https_is_read(url):
     with pytest.raises(CountersignError, match="Only https is followed"):
         keys_at(url)
@@ -117,7 +119,9 @@ def test_a_file(tmp_path):
     file = tmp_path / "bob.pub"
     file.write_text(f"# my keys\n\n{' '.join(BOB[:2])} bob's laptop (work)\n{bare(BOB)}")
     (only,) = keys_at(str(file)).keys
-    assert entries([only], [], Expiry("", "")) == [{"name": "bob-s-laptop-work", "publicKey": " ".join(BOB[:2])}]
+    assert entries([only], [], Expiry("", "")) == [
+        {"name": "bob-s-laptop-work", "publicKey": " ".join(BOB[:2])}
+    ]
 
 
 def test_a_file_without_keys(tmp_path):
@@ -125,7 +129,9 @@ def test_a_file_without_keys(tmp_path):
         keys_at(str(tmp_path / "absent"))
     with pytest.raises(CountersignError, match=r"~nobody1/bob\.pub cannot be read: No such file"):
         keys_at("~nobody1/bob.pub")
-    with pytest.raises(CountersignError, match=r"ed25519 is a private key. Give its public half: .*ed25519\.pub"):
+    with pytest.raises(
+        CountersignError, match=r"ed25519 is a private key. Give its public half: .*ed25519\.pub"
+    ):
         keys_at(str(pair("ed25519").path))
 
 
@@ -135,7 +141,10 @@ def test_a_file_without_keys(tmp_path):
         ("", "there is no public key in it"),
         (f"{pair('ed25519').public_key}" * 1000, "is longer than 64 KiB"),
         ("<!DOCTYPE html>\n<html>", "is a web page"),
-        ("PuTTY-User-Key-File-3: ssh-ed25519\nEncryption: none\n", "is a private key. Open it in PuTTYgen"),
+        (
+            "PuTTY-User-Key-File-3: ssh-ed25519\nEncryption: none\n",
+            "is a private key. Open it in PuTTYgen",
+        ),
         (
             "-----BEGIN PUBLIC KEY-----\nMIIB\n-----END PUBLIC KEY-----\n",
             "`ssh-keygen -i -f FILE` prints the line .of a PEM file with -m PKCS8",
@@ -154,10 +163,21 @@ def test_keys_are_registered_once_and_under_names_of_their_own(tmp_path):
     file.write_text(bare(BOB, WORK, pair("ed25519/other").public_key.split()))
     found = keys_at(str(file)).keys
     registered = [{"name": "ssh-ed25519", "publicKey": f"{' '.join(BOB[:2])} some comment"}]
-    assert [each["name"] for each in entries(found, registered, Expiry("", ""))] == ["ecdsa-sha2-nistp256", "ssh-ed25519-2"]
+    assert [each["name"] for each in entries(found, registered, Expiry("", ""))] == [
+        "ecdsa-sha2-nistp256",
+        "ssh-ed25519-2",
+    ]
 
 
 def test_a_passkey_comes_as_a_line_and_expires():
-    line = SoftwareAuthenticator("ecdsa", "countersign.example.com").public_key.replace("ecdsa-sk of the tests", "passkey-bob")
-    (phone,) = entries(keys_at(line).keys, [], Expiry.of(None, datetime(2026, 12, 22, 7, 30, tzinfo=UTC)))
-    assert phone == {"name": "passkey-bob", "publicKey": " ".join(line.split()[:2]), "notAfter": "2027-03-22T00:00:00Z"}
+    line = SoftwareAuthenticator("ecdsa", "countersign.example.com").public_key.replace(
+        "ecdsa-sk of the tests", "passkey-bob"
+    )
+    (phone,) = entries(
+        keys_at(line).keys, [], Expiry.of(None, datetime(2026, 12, 22, 7, 30, tzinfo=UTC))
+    )
+    assert phone == {
+        "name": "passkey-bob",
+        "publicKey": " ".join(line.split()[:2]),
+        "notAfter": "2027-03-22T00:00:00Z",
+    }

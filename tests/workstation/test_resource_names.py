@@ -28,13 +28,37 @@ def test_a_reviewers_name_never_changes(username, name):
 
 
 def test_agents_keep_the_names_that_kubernetes_takes():
-    assert [agent_name(name) for name in ("kiro", "Kiro", "a.b-c", "x" * 253)] == ["kiro", "kiro", "a.b-c", "x" * 253]
+    assert [agent_name(name) for name in ("kiro", "Kiro", "a.b-c", "x" * 253)] == [
+        "kiro",
+        "kiro",
+        "a.b-c",
+        "x" * 253,
+    ]
     assert agent_name("Claude Code").startswith("claude-code-")
 
 
 def test_no_two_names_become_one():
-    persons = ["李娜", "李雷", "müller", "møller", "a_b", "a-b", "a+b", "a b", "j._doe", "j.doe", "-", "_", "x" * 254, "x" * 255, "x" * 253]
-    for names in ([agent_name(person) for person in persons], [reviewer_name(f"{person}@example.com") for person in persons]):
+    persons = [
+        "李娜",
+        "李雷",
+        "müller",
+        "møller",
+        "a_b",
+        "a-b",
+        "a+b",
+        "a b",
+        "j._doe",
+        "j.doe",
+        "-",
+        "_",
+        "x" * 254,
+        "x" * 255,
+        "x" * 253,
+    ]
+    for names in (
+        [agent_name(person) for person in persons],
+        [reviewer_name(f"{person}@example.com") for person in persons],
+    ):
         assert len(set(names)) == len(persons)
         for name in names:
             assert re.fullmatch(DNS_SUBDOMAIN, name)

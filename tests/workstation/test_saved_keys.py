@@ -20,7 +20,9 @@ def test_what_editors_and_powershell_write(encoding, newline):
 def test_what_putty_writes(kind):
     """`ssh-keygen -e` writes the same."""
     made = pair(kind)
-    exported = subprocess.run(["ssh-keygen", "-e", "-f", made.path], check=True, capture_output=True).stdout
+    exported = subprocess.run(
+        ["ssh-keygen", "-e", "-f", made.path], check=True, capture_output=True
+    ).stdout
     [line] = key_lines(exported)
     assert line.split()[:2] == made.public_key.split()[:2]
     assert "from OpenSSH" in line

@@ -20,7 +20,10 @@ def told(*sponsors, registered=None):
 
 
 def test_a_misspelt_sponsor():
-    assert told("alice", "alcie") == f"Not registered as reviewers: alcie. Did you mean alice? {MEANS}\n"
+    assert (
+        told("alice", "alcie")
+        == f"Not registered as reviewers: alcie. Did you mean alice? {MEANS}\n"
+    )
 
 
 def test_a_reviewer_is_known_by_name_and_by_username():
@@ -33,10 +36,14 @@ def test_nobody_is_registered():
 
 def test_many_agents_are_told_in_one_sentence():
     cluster = FakeKubectl(*PEOPLE)
-    identities = [agent_documents(f"claude-{number}", [f"dev-{number}", "bob"])[1] for number in range(40)]
+    identities = [
+        agent_documents(f"claude-{number}", [f"dev-{number}", "bob"])[1] for number in range(40)
+    ]
     warn_of_strangers(cluster, cluster.printing(), identities)
     [sentence] = cluster.shown.splitlines()
-    assert sentence.startswith("Not registered as reviewers: dev-0, dev-1, dev-2, dev-3, dev-4 and 35 more. ")
+    assert sentence.startswith(
+        "Not registered as reviewers: dev-0, dev-1, dev-2, dev-3, dev-4 and 35 more. "
+    )
 
 
 def test_it_stands_right_before_the_question():

@@ -32,10 +32,16 @@ def home(tmp_path, monkeypatch):
 def ssh_agent(address, *added):
     """One that has these keys. `-c` among them: it asks before it signs, and nobody answers."""
     environment = {"PATH": os.environ["PATH"], "SSH_ASKPASS": "/bin/false"}
-    with subprocess.Popen(["ssh-agent", "-D", "-a", address], stdout=subprocess.PIPE, env=environment) as process:
+    with subprocess.Popen(
+        ["ssh-agent", "-D", "-a", address], stdout=subprocess.PIPE, env=environment
+    ) as process:
         try:
             process.stdout.readline()  # it listens now
-            subprocess.run(["ssh-add", "-q", *added], check=True, env={**environment, "SSH_AUTH_SOCK": str(address)})
+            subprocess.run(
+                ["ssh-add", "-q", *added],
+                check=True,
+                env={**environment, "SSH_AUTH_SOCK": str(address)},
+            )
             yield address
         finally:
             process.terminate()
@@ -53,7 +59,15 @@ def test_keys_of_the_home_folder_and_of_git(home):
 
 
 @pytest.mark.parametrize(
-    "key", ["key::ssh-ed25519 AAAA", f"ssh-rsa {'A' * 400} me", "0A1B2C3D", "~/.ssh/nothing.pub", "~nobody1/key", "A" * 5000]
+    "key",
+    [
+        "key::ssh-ed25519 AAAA",
+        f"ssh-rsa {'A' * 400} me",
+        "0A1B2C3D",
+        "~/.ssh/nothing.pub",
+        "~nobody1/key",
+        "A" * 5000,
+    ],
 )
 def test_git_may_name_no_file(home, key):
     (home / ".gitconfig").write_text(f"[user]\n  signingkey = {key}\n")
@@ -157,16 +171,26 @@ def test_either_half_s_file_signs(kind, half):
 def test_a_private_half_alone(home, passphrase):
     """Whoever moved to another machine may have copied no more."""
     made = make_pair(home / ".ssh/id_ed25519", "-t", "ed25519")
-    subprocess.run(["ssh-keygen", "-q", "-p", "-N", passphrase, "-f", made.path], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        ["ssh-keygen", "-q", "-p", "-N", passphrase, "-f", made.path],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
     (home / ".ssh/id_ed25519.pub").unlink()
     assert [key.data for key in own_keys().keys] == [data_of(made.public_key)]
 
 
 def test_an_old_private_half_that_does_not_tell_its_key(home):
     made = make_pair(home / "old", "-t", "ecdsa", "-m", "PEM")
-    subprocess.run(["ssh-keygen", "-q", "-p", "-m", "PEM", "-N", "secret", "-f", made.path], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        ["ssh-keygen", "-q", "-p", "-m", "PEM", "-N", "secret", "-f", made.path],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
     (home / "old.pub").unlink()
-    with pytest.raises(CountersignError, match=r"This writes it: ssh-keygen -y -f \S+/old > \S+/old.pub$"):
+    with pytest.raises(
+        CountersignError, match=r"This writes it: ssh-keygen -y -f \S+/old > \S+/old.pub$"
+    ):
         own_key(made.path)
 
 
@@ -199,7 +223,11 @@ def test_hardware_keys_are_told_by_their_type():
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 143), (signal.SIGHUP, 129)])
 def test_a_signal_while_it_waits_for_the_passphrase_leaves_nothing(home, number, status):
     made = make_pair(home / "key", "-t", "ed25519")
-    subprocess.run(["ssh-keygen", "-q", "-p", "-N", "secret", "-f", made.path], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        ["ssh-keygen", "-q", "-p", "-N", "secret", "-f", made.path],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
     (home / "tmp").mkdir()
     # Another program ends it when it has asked. The terminal then shows again what is typed.
     script = f"""
@@ -209,7 +237,12 @@ subprocess.Popen(["sh", "-c", "until stty -a | grep -q -- -echo\\ ; do sleep 0.1
 sign("text", "{NAMESPACE}", own_key(pathlib.Path("{made.path}")))
 """
     then = '"$0" -c "$1"; echo "status $?"; stty -a'
-    ran = converse(["sh", "-c", then, sys.executable, script], [], folder=home, env={**os.environ, "TMPDIR": str(home / "tmp")})
+    ran = converse(
+        ["sh", "-c", then, sys.executable, script],
+        [],
+        folder=home,
+        env={**os.environ, "TMPDIR": str(home / "tmp")},
+    )
     assert f"status {status}" in ran.text
     assert " echo " in ran.text
     assert list((home / "tmp").iterdir()) == []

@@ -8,7 +8,10 @@ from countersign.reviewing.printable import printable
 from countersign.workstation.terminal import NoTerminalError, Terminal, bold
 
 
-@pytest.mark.parametrize("hostile", ["\x1b[2Kgone", "\x9b31m", "a\rb", "\u202eevil", "a\u200bb", "\x07", "\x1b]8;;http://evil\x07"])
+@pytest.mark.parametrize(
+    "hostile",
+    ["\x1b[2Kgone", "\x9b31m", "a\rb", "\u202eevil", "a\u200bb", "\x07", "\x1b]8;;http://evil\x07"],
+)
 def test_a_stranger_s_text_is_shown_and_not_obeyed(hostile):
     shown = printable(hostile)
     assert shown != hostile
@@ -32,8 +35,12 @@ def test_facts_stay_beside_their_titles(monkeypatch):
     out = io.StringIO()
     out.isatty = lambda: True
     monkeypatch.setenv("NO_COLOR", "1")
-    Terminal(out).facts([("One", ["some words that are too long"]), ("None", []), ("Three", ["a\nb", "c"])])
-    assert out.getvalue() == "One     some words that are\n        too long\nThree   a b\n        c\n"
+    Terminal(out).facts(
+        [("One", ["some words that are too long"]), ("None", []), ("Three", ["a\nb", "c"])]
+    )
+    assert (
+        out.getvalue() == "One     some words that are\n        too long\nThree   a b\n        c\n"
+    )
 
 
 def test_a_question_needs_a_terminal():

@@ -15,7 +15,9 @@ from countersign.resources.usernames import folded
 EVERYONE: Final = "everyone"
 _TEAM: Final = "team_"  # no Reviewer's name has an underscore
 _NO_KEY: Final = re.compile(r"[^-._a-zA-Z0-9]")  # what a key of a Secret cannot contain
-_MAIL: Final = re.compile(r"(?P<before>mailtos?://(?!.*[?&]b?cc=).*[?&]to=)(?P<people>[^&]*)(?P<after>.*)", re.IGNORECASE)
+_MAIL: Final = re.compile(
+    r"(?P<before>mailtos?://(?!.*[?&]b?cc=).*[?&]to=)(?P<people>[^&]*)(?P<after>.*)", re.IGNORECASE
+)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -39,13 +41,21 @@ class AddressBook:
     def of_reviewer(self, reviewer: Reviewer) -> frozenset[Address]:
         """All addresses for this person: their own, those of their teams, and everyone's."""
         usernames = (_NO_KEY.sub("_", each) for each in reviewer.usernames)
-        return self._under([reviewer.meta.name, *usernames, *(_TEAM + team for team in reviewer.teams), EVERYONE])
+        return self._under(
+            [reviewer.meta.name, *usernames, *(_TEAM + team for team in reviewer.teams), EVERYONE]
+        )
 
-    def of_users(self, usernames: Iterable[str], reviewers: Iterable[Reviewer]) -> frozenset[Address]:
+    def of_users(
+        self, usernames: Iterable[str], reviewers: Iterable[Reviewer]
+    ) -> frozenset[Address]:
         """The own addresses of these users, whether they are Reviewers or not."""
         users = frozenset(usernames)
         names = set(map(folded, users))
-        registered = {reviewer.meta.name for reviewer in reviewers if names.intersection((reviewer.meta.name, *reviewer.known_as))}
+        registered = {
+            reviewer.meta.name
+            for reviewer in reviewers
+            if names.intersection((reviewer.meta.name, *reviewer.known_as))
+        }
         return self._under(registered | {_NO_KEY.sub("_", user) for user in users})
 
     def _under(self, names: Iterable[str]) -> frozenset[Address]:
@@ -70,7 +80,11 @@ def each_recipient(url: str) -> tuple[str, ...]:
     """
     mail = _MAIL.fullmatch(url)
     people = [person for person in re.split("(?i:,|%2C)", mail["people"]) if person] if mail else []
-    return tuple(f"{mail['before']}{person}{mail['after']}" for person in people) if mail and people else (url,)
+    return (
+        tuple(f"{mail['before']}{person}{mail['after']}" for person in people)
+        if mail and people
+        else (url,)
+    )
 
 
 def parse_book(texts: Mapping[str, str], fault: Callable[[str], str]) -> AddressBook:

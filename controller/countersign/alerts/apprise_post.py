@@ -49,13 +49,24 @@ class ApprisePost:
         sender = Apprise(asset=service.asset)
         sender.add(service)
         kind = NotifyType.WARNING if news.waits else NotifyType.SUCCESS
-        result = sender.notify(title=news.title, body=news.text, notify_type=kind, body_format=NotifyFormat.TEXT)
-        return "" if result else _without_secrets(" ".join(entry.message for entry in result.logs()), url, service)
+        result = sender.notify(
+            title=news.title, body=news.text, notify_type=kind, body_format=NotifyFormat.TEXT
+        )
+        return (
+            ""
+            if result
+            else _without_secrets(" ".join(entry.message for entry in result.logs()), url, service)
+        )
 
     def _service(self, url: str) -> "NotifyBase | None":
         from apprise import Apprise, AppriseAsset, OverflowMode  # noqa: PLC0415  # as above
 
-        asset = AppriseAsset(app_id="Countersign", app_desc="Countersign", storage_mode="memory", service_timeout=_SECONDS)
+        asset = AppriseAsset(
+            app_id="Countersign",
+            app_desc="Countersign",
+            storage_mode="memory",
+            service_timeout=_SECONDS,
+        )
         service = Apprise.instantiate(url, asset=asset)
         if service is not None and service.overflow_mode is OverflowMode.UPSTREAM:
             service.overflow_mode = OverflowMode.TRUNCATE  # some services refuse what is too long

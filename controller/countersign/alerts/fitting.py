@@ -23,7 +23,12 @@ def fitted(plural: str, status: JsonObject) -> JsonObject:
 def _schemas() -> Mapping[str, Any]:
     """The schema of each kind's status. Making them takes pydantic a while."""
     specs = [manifest["spec"] for manifest in manifests()]
-    return {spec["names"]["plural"]: spec["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"] for spec in specs}
+    return {
+        spec["names"]["plural"]: spec["versions"][0]["schema"]["openAPIV3Schema"]["properties"][
+            "status"
+        ]
+        for spec in specs
+    }
 
 
 def _fitted(value: Any, schema: Mapping[str, Any]) -> Any:

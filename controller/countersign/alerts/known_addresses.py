@@ -29,22 +29,37 @@ class KnownAddresses:
         """Raises ApiError."""
         data = strings(await self._present(), "data")
         texts = {name: base64.b64decode(text).decode() for name, text in data.items()}
-        return frozenset(Address(name, url) for name, text in texts.items() for line in text.splitlines() for url in each_recipient(line))
+        return frozenset(
+            Address(name, url)
+            for name, text in texts.items()
+            for line in text.splitlines()
+            for url in each_recipient(line)
+        )
 
     async def write(self, addresses: Iterable[Address]) -> None:
         """Raises ApiError."""
         lines: defaultdict[str, list[str]] = defaultdict(list)
         for address in sorted(addresses):
             lines[address.name].append(address.url)
-        data = {name: base64.b64encode("\n".join(urls).encode()).decode() for name, urls in lines.items()}
+        data = {
+            name: base64.b64encode("\n".join(urls).encode()).decode()
+            for name, urls in lines.items()
+        }
         if present := await self._present():
             await self._api.replace(f"{self._secrets}/{KNOWN_SECRET}", {**present, "data": data})
             return
         references = await self._owner.references()
         if not references:  # Countersign is being uninstalled
             return
-        metadata = {"name": KNOWN_SECRET, "labels": {"app.kubernetes.io/managed-by": "countersign-operator"}, "ownerReferences": references}
-        await self._api.create(self._secrets, {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data})
+        metadata = {
+            "name": KNOWN_SECRET,
+            "labels": {"app.kubernetes.io/managed-by": "countersign-operator"},
+            "ownerReferences": references,
+        }
+        await self._api.create(
+            self._secrets,
+            {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data},
+        )
 
     async def _present(self) -> JsonObject:
         try:

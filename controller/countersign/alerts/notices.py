@@ -36,7 +36,10 @@ class ApiNotices:
         event = {
             "apiVersion": "v1",
             "kind": "Event",
-            "metadata": {"name": f"{notice.about.name[:200]}.{uuid4().hex[:16]}", "namespace": namespace},
+            "metadata": {
+                "name": f"{notice.about.name[:200]}.{uuid4().hex[:16]}",
+                "namespace": namespace,
+            },
             "involvedObject": _reference(notice.kind, notice.about),
             "type": "Warning" if notice.warning else "Normal",
             "reason": notice.reason,
@@ -48,10 +51,22 @@ class ApiNotices:
         try:
             await self._api.create(f"/api/v1/namespaces/{namespace}/events", event)
         except ApiError as error:
-            _log.warning("writing the event %s on %s %s failed: %s", notice.reason, notice.kind, notice.about.name, error)
+            _log.warning(
+                "writing the event %s on %s %s failed: %s",
+                notice.reason,
+                notice.kind,
+                notice.about.name,
+                error,
+            )
 
 
 def _reference(kind: str, about: Target) -> dict[str, str]:
     version = f"{about.group}/{about.version}" if about.group else about.version
-    reference = {"apiVersion": version, "kind": kind, "name": about.name, "namespace": about.namespace, "uid": about.uid}
+    reference = {
+        "apiVersion": version,
+        "kind": kind,
+        "name": about.name,
+        "namespace": about.namespace,
+        "uid": about.uid,
+    }
     return {key: value for key, value in reference.items() if value}

@@ -87,7 +87,9 @@ class Outbox:
 
     def withdraw(self, delivery: Delivery) -> bool:
         """Send it to nobody. False if somebody has it already, or is getting it now."""
-        if delivery.reached or any(line.sending and delivery in line.batch for line in self._lines.values()):
+        if delivery.reached or any(
+            line.sending and delivery in line.batch for line in self._lines.values()
+        ):
             return False
         delivery.left.clear()
         return True
@@ -111,13 +113,19 @@ class Outbox:
             for url in {address.url for address in delivery.left}:
                 batches[url].append(delivery)
         self._lines = {
-            url: line for url, line in self._lines.items() if url in batches or line.sending or line.free_at > now or line.failures
+            url: line
+            for url, line in self._lines.items()
+            if url in batches or line.sending or line.free_at > now or line.failures
         }
         for url, batch in batches.items():
             line = self._lines.setdefault(url, _Line(free_at=now))
-            if line.sending is None and now >= max(line.free_at, min(each.since for each in batch) + GATHER):
+            if line.sending is None and now >= max(
+                line.free_at, min(each.since for each in batch) + GATHER
+            ):
                 line.batch = batch
-                line.sending = self._threads.submit(self._post.send, url, together([each.news for each in batch]))
+                line.sending = self._threads.submit(
+                    self._post.send, url, together([each.news for each in batch])
+                )
 
     def _take_in(self, url: str, line: _Line, sending: "Future[str]", now: datetime) -> None:
         error = sending.exception()
@@ -133,5 +141,17 @@ class Outbox:
         line.failures += 1
         pause = min(LONGEST_PAUSE, timedelta(seconds=5 * 2 ** min(line.failures, 10)))
         line.free_at = now + pause
-        names = sorted({address.name for delivery in line.batch for address in delivery.left if address.url == url})
-        _log.warning("telling %s failed, next attempt in %d s: %s", " and ".join(names), pause.total_seconds(), fault)
+        names = sorted(
+            {
+                address.name
+                for delivery in line.batch
+                for address in delivery.left
+                if address.url == url
+            }
+        )
+        _log.warning(
+            "telling %s failed, next attempt in %d s: %s",
+            " and ".join(names),
+            pause.total_seconds(),
+            fault,
+        )

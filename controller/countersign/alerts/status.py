@@ -46,7 +46,14 @@ class StatusBoard:
         """
         meta = report.meta
         old = self.current(report.plural, meta.name, meta.uid)
-        new = fitted(report.plural, {**report.fields, "conditions": self._conditions(old, report), "observedGeneration": meta.generation})
+        new = fitted(
+            report.plural,
+            {
+                **report.fields,
+                "conditions": self._conditions(old, report),
+                "observedGeneration": meta.generation,
+            },
+        )
         if all(old.get(key) == value for key, value in new.items()):
             return False
         body = {"metadata": {"uid": meta.uid}, "status": new}
@@ -68,7 +75,9 @@ class StatusBoard:
     def _conditions(self, old: JsonObject, report: Report) -> list[JsonObject]:
         before = {text(condition, "type"): condition for condition in items(old, "conditions")}
         now = {
-            condition.type: self._condition(before.get(condition.type, {}), condition, report.meta.generation)
+            condition.type: self._condition(
+                before.get(condition.type, {}), condition, report.meta.generation
+            )
             for condition in report.conditions
         }
         return [now.pop(kind, kept) for kind, kept in before.items()] + list(now.values())

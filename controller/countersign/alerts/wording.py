@@ -34,7 +34,9 @@ def harmless(words: str) -> str:
     return _ACTIVE.sub(lambda match: chr(ord(match[0]) + _WIDE), line[:_LONGEST])
 
 
-def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: datetime, page: str = "") -> News:
+def news_of(
+    request: ChangeRequest, status: JsonObject, reason: str, now: datetime, page: str = ""
+) -> News:
     """`reason`: the reason that the agent gave, or "". `page`: the host on which people sign with
     passkeys, or "".
     """
@@ -44,14 +46,21 @@ def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: dateti
     fate = _sentences(about_the_fate(document, now))
     if outcome == Outcome.EXECUTED and deletes(document):
         undo = undoing(document, now)
-        return News(f"{_deleted(request)}: {what.partition(' ')[2]}", "\n".join([harmless(text(status, "message")), *fate, *undo, *link]))
+        return News(
+            f"{_deleted(request)}: {what.partition(' ')[2]}",
+            "\n".join([harmless(text(status, "message")), *fate, *undo, *link]),
+        )
     if outcome != Outcome.PENDING:
         return News(f"{outcome}: {what}", "\n".join([harmless(text(status, "message")), *link]))
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
-        *(_sentences(about_the_target(document, now)) if deletes(document) or is_stop(document) else [harmless(_change(request))]),
+        *(
+            _sentences(about_the_target(document, now))
+            if deletes(document) or is_stop(document)
+            else [harmless(_change(request))]
+        ),
         harmless(f"{who}{sponsors} asked for it."),
         *fate,
         f"To see it and sign, until {request.expires_at:%Y-%m-%d %H:%M} UTC:",
@@ -59,7 +68,9 @@ def news_of(request: ChangeRequest, status: JsonObject, reason: str, now: dateti
         f"kubectl countersign approve {request.meta.name}",
     ]
     if reason:  # last, since some services cut long messages at the end
-        lines.append(f'The reason in its own words, unchecked: "{harmless(reason).replace(chr(34), chr(39))}"')
+        lines.append(
+            f'The reason in its own words, unchecked: "{harmless(reason).replace(chr(34), chr(39))}"'
+        )
     return News(f"Signature needed: {what}", "\n".join(lines), waits=True)
 
 
@@ -124,13 +135,21 @@ def together(news: Sequence[News]) -> News:
     if sum(each.waits for each in news) > 1:
         parts.insert(0, "To read related requests as one list, and sign once: kubectl countersign")
     if len(news) > _SHOWN:
-        parts.append(f"And {len(news) - _SHOWN} more. To see all that wait for you: kubectl countersign")
-    return News(f"{ordered[0].title}, and {len(news) - 1} more", "\n\n".join(parts), waits=ordered[0].waits)
+        parts.append(
+            f"And {len(news) - _SHOWN} more. To see all that wait for you: kubectl countersign"
+        )
+    return News(
+        f"{ordered[0].title}, and {len(news) - 1} more", "\n\n".join(parts), waits=ordered[0].waits
+    )
 
 
 def _what(request: ChangeRequest) -> str:
     title = title_of(render_change_request(request))
-    return title.replace("Change", "update", 1) if title.startswith("Change") else title[0].lower() + title[1:]
+    return (
+        title.replace("Change", "update", 1)
+        if title.startswith("Change")
+        else title[0].lower() + title[1:]
+    )
 
 
 def _sentences(facts: Iterable[Fact]) -> list[str]:
@@ -144,14 +163,22 @@ def _deleted(request: ChangeRequest) -> str:
     """
     if request.target.kind in SCALED and request.change.replicas is None:
         return "Deleted or stopped"
-    return "Deleted or without its address" if request.target.kind == SERVICES and request.losses.load_balancers else "Deleted"
+    return (
+        "Deleted or without its address"
+        if request.target.kind == SERVICES and request.losses.load_balancers
+        else "Deleted"
+    )
 
 
 def _change(request: ChangeRequest) -> str:
     """The loss of protection comes first, since an agent could hide it behind other changes."""
     if request.target.is_access:
         return " ".join([*request.change.lines[:1], _listed(request.change.lines[1:])])
-    left = f"The namespace leaves {_listed(request.environments)}, which no longer protects it. " if _relabels(request) else ""
+    left = (
+        f"The namespace leaves {_listed(request.environments)}, which no longer protects it. "
+        if _relabels(request)
+        else ""
+    )
     return f"{left}What changes: {_listed(request.change.lines)}"
 
 
@@ -164,4 +191,6 @@ def _relabels(request: ChangeRequest) -> bool:
 
 
 def _listed(parts: Sequence[str]) -> str:
-    return "; ".join(parts[:_NAMED]) + (f"; and {len(parts) - _NAMED} more" if len(parts) > _NAMED else "")
+    return "; ".join(parts[:_NAMED]) + (
+        f"; and {len(parts) - _NAMED} more" if len(parts) > _NAMED else ""
+    )

@@ -30,7 +30,15 @@ class StreamDecisionLog:
     Raises OSError if a record cannot be written. Then the record is not part of the chain.
     """
 
-    def __init__(self, *, replica: str, version: str, clock: Clock, descriptor: int = STDOUT, patience: float = PATIENCE) -> None:
+    def __init__(
+        self,
+        *,
+        replica: str,
+        version: str,
+        clock: Clock,
+        descriptor: int = STDOUT,
+        patience: float = PATIENCE,
+    ) -> None:
         self._descriptor = descriptor
         self._patience = patience
         self._link = Link(replica=replica, process=secrets.token_hex(8))

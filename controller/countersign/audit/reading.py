@@ -12,7 +12,11 @@ _CHAIN: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
 
 
 def records_in(
-    entries: Iterable[str], since: datetime = EVER, *, held: bool = False, torn: Callable[[int], None] | None = None
+    entries: Iterable[str],
+    since: datetime = EVER,
+    *,
+    held: bool = False,
+    torn: Callable[[int], None] | None = None,
 ) -> Iterator[JsonObject]:
     """The records from `since` (UTC) on.
 
@@ -27,10 +31,19 @@ def records_in(
 
         This is safe, since quotes in text from agents are escaped.
         """
-        if held and '"changeRequest":""' in line and '"reason":"WouldRefuse"' not in line and '"rule":"' not in line:
+        if (
+            held
+            and '"changeRequest":""' in line
+            and '"reason":"WouldRefuse"' not in line
+            and '"rule":"' not in line
+        ):
             return True
         time = line.rfind('"time":"') + len('"time":"')
-        return line[time : time + 19] < earliest and line[time + 10 : time + 11] == "T" and line[line.find('"', time) - 1] == "Z"
+        return (
+            line[time : time + 19] < earliest
+            and line[time + 10 : time + 11] == "T"
+            and line[line.find('"', time) - 1] == "Z"
+        )
 
     unread = 0
     for found in found_in(entries, skip):
@@ -50,7 +63,11 @@ def readable(record: JsonObject) -> str:
         return f"{time}  {canonical({key: value for key, value in record.items() if key not in _CHAIN})}"
     reason = text(record, "fault") or text(record, "reason")
     dry = " (dry run)" if record.get("dryRun") else ""
-    signed = f", signed by {_listed(record, 'reviewers')}" if text(record, "reason") == "Approved" else ""
+    signed = (
+        f", signed by {_listed(record, 'reviewers')}"
+        if text(record, "reason") == "Approved"
+        else ""
+    )
     return f"{time}  {text(record, 'decision'):<6}  {reason:<11}  {_who(record)}: {_what(record)}{dry}{signed}"
 
 
@@ -67,7 +84,11 @@ def _what(record: JsonObject) -> str:
     target = mapping(record, "target") or mapping(record, "access")
     resource = text(target, "resource") or text(target, "path")
     # The API server gives a Namespace its own name as its namespace.
-    where = f"{text(target, 'namespace')}/" if text(target, "namespace") and resource != "namespaces" else ""
+    where = (
+        f"{text(target, 'namespace')}/"
+        if text(target, "namespace") and resource != "namespaces"
+        else ""
+    )
     asked = f"{text(record, 'operation') or text(target, 'verb')} {resource} {where}{text(target, 'name')}".strip()
     return f"{asked} ({why})" if (why := request or text(record, "rule")) else asked
 

@@ -41,13 +41,17 @@ _ACCOUNT: Final = "system:serviceaccount:"
 
 _LONGEST: Final = 4096
 
-_LINK: Final = re.compile(r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*"replica":"(?P<replica>[^"\\]+)".*"seq":(?P<seq>\d+),')
+_LINK: Final = re.compile(
+    r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*"replica":"(?P<replica>[^"\\]+)".*"seq":(?P<seq>\d+),'
+)
 _UNSEEN: Final = "0" * 64
 _DURATIONS: Final = ("milliseconds", "seconds")
 _LARGEST: Final = 2**53  # a float holds larger numbers only in part
 
 
-def decision(request: Request, answer: Answer, *, now: datetime, milliseconds: float) -> dict[str, object]:
+def decision(
+    request: Request, answer: Answer, *, now: datetime, milliseconds: float
+) -> dict[str, object]:
     """The record of one answer.
 
     `answer.chain` adds what the decision knew: agents, sponsors, reviewers, environments,
@@ -66,7 +70,9 @@ def decision(request: Request, answer: Answer, *, now: datetime, milliseconds: f
         "target": {
             "group": request.group,
             "version": request.version,
-            "resource": f"{request.resource}/{request.subresource}" if request.subresource else request.resource,
+            "resource": f"{request.resource}/{request.subresource}"
+            if request.subresource
+            else request.resource,
             "namespace": request.namespace,
             "name": shortened(request.target_name),
             "uid": shortened(request.target_uid),
@@ -115,11 +121,19 @@ class Link:
 
     def append(self, record: Mapping[str, object]) -> tuple[str, "Link"]:
         """The line of the next record, without its end of line, and the link after it."""
-        members = {**record, "replica": self.replica, "process": self.process, "seq": self.seq, "prev": self.head}
+        members = {
+            **record,
+            "replica": self.replica,
+            "process": self.process,
+            "seq": self.seq,
+            "prev": self.head,
+        }
         # `json.dumps` is faster than `canonical`, and writes the same text for records.
         body = json.dumps(members, sort_keys=True, separators=(",", ":"), allow_nan=False)
         digest = hashlib.sha256(body.encode("ascii")).hexdigest()
-        return f'{body[:-1]},"hash":"{digest}"}}', Link(self.replica, self.process, self.seq + 1, digest)
+        return f'{body[:-1]},"hash":"{digest}"}}', Link(
+            self.replica, self.process, self.seq + 1, digest
+        )
 
 
 @dataclass(slots=True)
@@ -155,7 +169,9 @@ class Chain:
     def add(self, seq: int, prev: str, digest: str, place: int) -> bool:
         """Add a record. Returns whether it fits to the records before and after it."""
         start = (seq & 15) * 32
-        self._pages.setdefault(seq >> 4, bytearray(16 * 32))[start : start + 32] = bytes.fromhex(digest)
+        self._pages.setdefault(seq >> 4, bytearray(16 * 32))[start : start + 32] = bytes.fromhex(
+            digest
+        )
         before = self.hash(seq - 1)
         if before:
             self.ends.remove(seq - 1)
@@ -208,7 +224,15 @@ def verify(entries: Iterable[str]) -> Verification:
         if not link or _hash(body + "}") != stated[:-2]:
             return False
         result.records += 1
-        note(_linked(result, f"{link['replica']}/{link['process']}", int(link["seq"]), link["prev"], stated[:-2]))
+        note(
+            _linked(
+                result,
+                f"{link['replica']}/{link['process']}",
+                int(link["seq"]),
+                link["prev"],
+                stated[:-2],
+            )
+        )
         return True
 
     for found in found_in(entries, has_its_hash):
@@ -222,10 +246,18 @@ def verify(entries: Iterable[str]) -> Verification:
 
 def _fault(found: Found, result: Verification, changed: set[str]) -> str:
     """What is wrong with a record, or ""."""
-    members = _renumbered(found.members) if type(found.members.get("seq")) is Number else found.members
+    members = (
+        _renumbered(found.members) if type(found.members.get("seq")) is Number else found.members
+    )
     if found.fault:
         return f"A record {found.fault}. It begins with {found.text[:60]}"
-    for key, kind in (("replica", str), ("process", str), ("seq", int), ("prev", str), ("hash", str)):
+    for key, kind in (
+        ("replica", str),
+        ("process", str),
+        ("seq", int),
+        ("prev", str),
+        ("hash", str),
+    ):
         if type(members.get(key)) is not kind:
             return f"A record lacks {key!r}. It begins with {canonical(members)[:60]}"
     process, stated = f"{members['replica']}/{members['process']}", members["hash"]
@@ -241,7 +273,9 @@ def _linked(result: Verification, process: str, seq: int, prev: str, stated: str
     if known := chain.hash(seq):
         result.repeated += known == stated
         return (
-            "" if known == stated else f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
+            ""
+            if known == stated
+            else f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
         )
     if not chain.add(seq, prev, stated, result.records):
         return f"Record {seq} of {process} does not fit to the record before or after it: one of them was changed or replaced."
@@ -256,7 +290,12 @@ def _gaps(name: str, chain: Chain, changed: set[str]) -> Iterator[tuple[int, str
     for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
         first, (prev, place) = end + 1, chain.awaited[last]
         if prev not in changed:
-            yield place, f"Record {first} of {name} is missing." if first == last else f"Records {first} to {last} of {name} are missing."
+            yield (
+                place,
+                f"Record {first} of {name} is missing."
+                if first == last
+                else f"Records {first} to {last} of {name} are missing.",
+            )
 
 
 def _is_intact(members: Json) -> bool:

@@ -12,7 +12,12 @@ from typing import Final
 
 from countersign.kube.errors import CountersignError
 
-_COMPRESSED: Final = {b"\x1f\x8b": "gzip", b"BZh": "bz2", b"\xfd7zXZ\x00": "lzma", b"\x28\xb5\x2f\xfd": "compression.zstd"}
+_COMPRESSED: Final = {
+    b"\x1f\x8b": "gzip",
+    b"BZh": "bz2",
+    b"\xfd7zXZ\x00": "lzma",
+    b"\x28\xb5\x2f\xfd": "compression.zstd",
+}
 """The first bytes of compressed files, and the module that reads them."""
 
 _PIECE: Final = 1 << 21
@@ -45,7 +50,9 @@ def text_of(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
             try:
                 opened = io.BufferedReader(import_module(module).open(stream))
             except ModuleNotFoundError:
-                raise CountersignError(f"{name} is compressed with zstd, which needs Python 3.14. Run zstd -d first.") from None
+                raise CountersignError(
+                    f"{name} is compressed with zstd, which needs Python 3.14. Run zstd -d first."
+                ) from None
             return text_of(opened, name)
     return io.TextIOWrapper(stream, _encoding(start), "replace")
 

@@ -94,10 +94,22 @@ _ENOUGH: Final = 1000
 _KINDS: Final = (
     (r"\s*\Z", "It is empty"),
     (r"PK\x03\x04", "It looks like a zip archive: unpack it first"),
-    (r"(?s).*audit\.k8s\.io/", "It looks like the API server's audit log, which `log verify --against` takes"),
-    (r"(?s).*kube-countersign\.dev/v1alpha1", "It looks like Countersign's objects, which `log verify --against` takes as JSON"),
-    (r"(?s).*\d (?:INFO|WARNING|ERROR) +countersign", "It looks like what a process writes to stderr: the log is its stdout"),
-    (r"(?s)(?:---\s|- )?\w+:(?: .*)?\n.*jsonPayload:", "It looks like YAML: export JSON instead (--format=json)"),
+    (
+        r"(?s).*audit\.k8s\.io/",
+        "It looks like the API server's audit log, which `log verify --against` takes",
+    ),
+    (
+        r"(?s).*kube-countersign\.dev/v1alpha1",
+        "It looks like Countersign's objects, which `log verify --against` takes as JSON",
+    ),
+    (
+        r"(?s).*\d (?:INFO|WARNING|ERROR) +countersign",
+        "It looks like what a process writes to stderr: the log is its stdout",
+    ),
+    (
+        r"(?s)(?:---\s|- )?\w+:(?: .*)?\n.*jsonPayload:",
+        "It looks like YAML: export JSON instead (--format=json)",
+    ),
     (r"\s*[\[{]", "It looks like JSON of something else"),
 )
 
@@ -136,13 +148,19 @@ def unwrapped(entry: str, depth: int = _DEEPEST) -> list[Found]:
     """The records in a line, or in a part of a JSON document."""
     text = entry.strip()
     if '{""' in text:
-        return [found for cell in _CELL.findall(text) for found in unwrapped(cell.replace('""', '"'), depth - 1)]
+        return [
+            found
+            for cell in _CELL.findall(text)
+            for found in unwrapped(cell.replace('""', '"'), depth - 1)
+        ]
     if not _JSON.match(text):
         prefix = _PREFIXED.match(text)
         if _STDERR.search(prefix[0] if prefix else text):
             return []
         if not prefix:
-            return [Found({}, text, "is not whole: its beginning is missing")] if _HASH in text else []
+            return (
+                [Found({}, text, "is not whole: its beginning is missing")] if _HASH in text else []
+            )
         text = text[prefix.end() :]
     text = text.rstrip(", \t]" if text.startswith("{") else ", \t")  # a line from a JSON list
     try:
@@ -158,15 +176,24 @@ def _records(value: Any, text: str, depth: int) -> list[Found]:
     if not depth:
         return []
     if isinstance(value, str):
-        return [found for line in value.split("\n") if '{"' in line for found in unwrapped(line, depth - 1)]
+        return [
+            found
+            for line in value.split("\n")
+            if '{"' in line
+            for found in unwrapped(line, depth - 1)
+        ]
     if isinstance(value, list):
         return [found for item in value for found in _records(item, "", depth - 1)]
     if not isinstance(value, dict):
         return []
     if not _is_record(value):
-        return _once(found for member in _timed(value).values() for found in _records(member, "", depth - 1))
+        return _once(
+            found for member in _timed(value).values() for found in _records(member, "", depth - 1)
+        )
     if type(value) is _Twice:
-        return [Found(dict(value), text, "names a member twice, so that readers would differ about it")]
+        return [
+            Found(dict(value), text, "names a member twice, so that readers would differ about it")
+        ]
     if _ADDED.isdisjoint(value):
         return [Found(value, text)]
     added = {key: value.pop(key) for key in _ADDED & value.keys()}
@@ -235,8 +262,12 @@ def _no_constant(name: str) -> Any:
     raise ValueError(f"{name} is not JSON")
 
 
-_QUICK: Final = json.JSONDecoder(object_pairs_hook=_strict, parse_float=Number, parse_constant=_no_constant)
-_SLOW: Final = json.JSONDecoder(object_pairs_hook=_marked, parse_float=Number, parse_constant=_no_constant)
+_QUICK: Final = json.JSONDecoder(
+    object_pairs_hook=_strict, parse_float=Number, parse_constant=_no_constant
+)
+_SLOW: Final = json.JSONDecoder(
+    object_pairs_hook=_marked, parse_float=Number, parse_constant=_no_constant
+)
 
 
 def _parse(text: str) -> Any:

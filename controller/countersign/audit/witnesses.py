@@ -36,16 +36,22 @@ def witnesses_in(lines: Iterable[str]) -> Iterator[Witness]:
             yield Witness(number, chain, int(seq), digest)
 
 
-def lost(witnesses: Iterable[Witness], chains: Mapping[str, Chain], *, whole: bool = True) -> Iterator[str]:
+def lost(
+    witnesses: Iterable[Witness], chains: Mapping[str, Chain], *, whole: bool = True
+) -> Iterator[str]:
     """A sentence for each witness that a log without faults contradicts.
 
     `whole` False: older records may be missing (a rotated log).
     """
     for witness in witnesses:
         chain = chains.get(witness.chain)
-        if (chain and chain.hash(witness.seq) == witness.hash) or (not whole and (not chain or witness.seq < chain.first)):
+        if (chain and chain.hash(witness.seq) == witness.hash) or (
+            not whole and (not chain or witness.seq < chain.first)
+        ):
             continue
-        named = f"Line {witness.line} of the witnesses names record {witness.seq} of {witness.chain}"
+        named = (
+            f"Line {witness.line} of the witnesses names record {witness.seq} of {witness.chain}"
+        )
         if not chain:
             yield f"{named}, but the log has no record of that process. If the log was rotated, add --rotated."
         elif witness.seq > chain.last:

@@ -14,7 +14,14 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from countersign.certificates.validity import SECRET, Pair, UnusableError, general_name, issued, verified
+from countersign.certificates.validity import (
+    SECRET,
+    Pair,
+    UnusableError,
+    general_name,
+    issued,
+    verified,
+)
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import JsonObject, mapping
 
@@ -27,7 +34,9 @@ _RENEWED_BEFORE: Final = timedelta(days=30)
 class OwnAuthority:
     """The `CertificateMaker`. `name`: the host name with which the API server calls the webhook."""
 
-    def __init__(self, api: Api, *, namespace: str, name: str, life: timedelta = AUTHORITY_LIFE) -> None:
+    def __init__(
+        self, api: Api, *, namespace: str, name: str, life: timedelta = AUTHORITY_LIFE
+    ) -> None:
         self._api = api
         self._secrets = f"/api/v1/namespaces/{namespace}/secrets"
         self._name = name
@@ -42,7 +51,9 @@ class OwnAuthority:
                 return secret
         except UnusableError:
             pass  # unusable: create a new one, as if there were none
-        return await self._write(SECRET, secret, new_certificate(authority, self._name, now), references)
+        return await self._write(
+            SECRET, secret, new_certificate(authority, self._name, now), references
+        )
 
     async def _authority(self, now: datetime, references: Sequence[JsonObject]) -> Pair:
         secret = await self._read(AUTHORITY_SECRET)
@@ -63,26 +74,51 @@ class OwnAuthority:
         except NotFoundError:
             return {}
 
-    async def _write(self, name: str, present: JsonObject, pair: Pair, references: Sequence[JsonObject]) -> JsonObject:
+    async def _write(
+        self, name: str, present: JsonObject, pair: Pair, references: Sequence[JsonObject]
+    ) -> JsonObject:
         # Somebody else may have created it without ownerReferences, so uninstalling the chart would
         # not remove it.
         if present:
             metadata = {**mapping(present, "metadata"), "ownerReferences": list(references)}
-            return await self._api.replace(f"{self._secrets}/{name}", {**present, "metadata": metadata, "data": pair.data})
-        metadata = {"name": name, "labels": {"app.kubernetes.io/managed-by": "countersign-operator"}, "ownerReferences": list(references)}
-        body = {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": metadata, "data": pair.data}
+            return await self._api.replace(
+                f"{self._secrets}/{name}", {**present, "metadata": metadata, "data": pair.data}
+            )
+        metadata = {
+            "name": name,
+            "labels": {"app.kubernetes.io/managed-by": "countersign-operator"},
+            "ownerReferences": list(references),
+        }
+        body = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "type": "kubernetes.io/tls",
+            "metadata": metadata,
+            "data": pair.data,
+        }
         return await self._api.create(self._secrets, body)
 
 
 def new_authority(now: datetime, life: timedelta = AUTHORITY_LIFE) -> Pair:
     # certificates, and lists of revoked ones.
     signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
-    return issued("countersign-webhook-ca", _key(), None, now, life, x509.BasicConstraints(ca=True, path_length=0), signs)
+    return issued(
+        "countersign-webhook-ca",
+        _key(),
+        None,
+        now,
+        life,
+        x509.BasicConstraints(ca=True, path_length=0),
+        signs,
+    )
 
 
 def new_certificate(authority: Pair, name: str, now: datetime) -> Pair:
     """A certificate for the server `name`, which is a DNS name or an address."""
-    names, usage = x509.SubjectAlternativeName([general_name(name)]), x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH])
+    names, usage = (
+        x509.SubjectAlternativeName([general_name(name)]),
+        x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]),
+    )
     return issued("countersign-webhook", _key(), authority, now, LIFE, names, usage)
 
 

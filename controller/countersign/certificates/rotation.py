@@ -56,7 +56,15 @@ class Rollover:
     """
 
     def __init__(
-        self, api: Api, clock: Clock, owner: Owner, maker: CertificateMaker | None, meter: CertificateMeter, *, namespace: str, name: str
+        self,
+        api: Api,
+        clock: Clock,
+        owner: Owner,
+        maker: CertificateMaker | None,
+        meter: CertificateMeter,
+        *,
+        namespace: str,
+        name: str,
     ) -> None:
         self._api = api
         self._clock = clock
@@ -68,7 +76,12 @@ class Rollover:
         self._name = name
         self._authority: x509.Certificate | None = None
         self._since = 0.0
-        self._condition = Condition("CertificateGood", holds=None, reason="NotLooked", message="The operator has not looked yet.")
+        self._condition = Condition(
+            "CertificateGood",
+            holds=None,
+            reason="NotLooked",
+            message="The operator has not looked yet.",
+        )
 
     async def ensure(self) -> bytes | None:
         """The CA bundle (PEM) for the API servers; None while Countersign is being uninstalled.
@@ -80,12 +93,21 @@ class Rollover:
             return None
         now, moment = self._clock.now(), self._clock.monotonic()
         try:
-            pair = Pair.of(await (self._maker.renewed(now, references) if self._maker else self._api.get(self._path)))
+            pair = Pair.of(
+                await (
+                    self._maker.renewed(now, references)
+                    if self._maker
+                    else self._api.get(self._path)
+                )
+            )
             chain = verified(pair, pair.authorities, self._name, now)
         except (ApiError, UnusableError) as error:
             if isinstance(error, ApiError) and not error.status:
                 raise  # without an answer of the API server, we know nothing about the certificate
-            self._tell(0, f"The certificate in the Secret {self._where} cannot be served to clients of {self._name}: {error}")
+            self._tell(
+                0,
+                f"The certificate in the Secret {self._where} cannot be served to clients of {self._name}: {error}",
+            )
             self._authority = None
             return bundle(await trusted(self._api))
         ends, authority = chain[0].not_valid_after_utc, chain[-1]
@@ -102,7 +124,12 @@ class Rollover:
         if not ends and message != self._condition.message:
             _log.error("%s", message)
         self._meter.certificate(ends)
-        self._condition = Condition("CertificateGood", holds=ends > 0, reason="Good" if ends else "NotUsable", message=message[:4000])
+        self._condition = Condition(
+            "CertificateGood",
+            holds=ends > 0,
+            reason="Good" if ends else "NotUsable",
+            message=message[:4000],
+        )
 
     def condition(self, _default: ProtectedEnvironment) -> Condition:
         """The condition of the certificate, for the environment `default`."""

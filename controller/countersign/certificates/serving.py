@@ -38,7 +38,16 @@ class ServingCertificate:
     ask for /livez and /readyz.
     """
 
-    def __init__(self, api: Api, clock: Clock, *, namespace: str, name: str, period: float = PERIOD, client_authorities: str = "") -> None:
+    def __init__(
+        self,
+        api: Api,
+        clock: Clock,
+        *,
+        namespace: str,
+        name: str,
+        period: float = PERIOD,
+        client_authorities: str = "",
+    ) -> None:
         """`name`: the host name with which the API server calls the webhook.
 
         `period`: seconds between two reads of the Secret.
@@ -58,13 +67,19 @@ class ServingCertificate:
         self._fault = "it was not read yet"
         self._client_authorities = client_authorities
         stand_in = issued(
-            "countersign-webhook has no certificate yet", ec.generate_private_key(ec.SECP256R1()), None, clock.now(), timedelta(days=1)
+            "countersign-webhook has no certificate yet",
+            ec.generate_private_key(ec.SECP256R1()),
+            None,
+            clock.now(),
+            timedelta(days=1),
         )
         self._serving = _context(stand_in, client_authorities)
         self.context = _empty_context(client_authorities)
         self.context.sni_callback = self._choose
 
-    def _choose(self, connection: ssl.SSLObject | ssl.SSLSocket, _name: str | None, _context: ssl.SSLContext) -> None:
+    def _choose(
+        self, connection: ssl.SSLObject | ssl.SSLSocket, _name: str | None, _context: ssl.SSLContext
+    ) -> None:
         # OpenSSL calls this for a client that sends no server name as well.
         connection.context = self._serving
 
@@ -81,13 +96,19 @@ class ServingCertificate:
 
         Empty if there is no certificate.
         """
-        return {"serving": self._pair.certificates[0].not_valid_after_utc.timestamp()} if self._pair else {}
+        return (
+            {"serving": self._pair.certificates[0].not_valid_after_utc.timestamp()}
+            if self._pair
+            else {}
+        )
 
     async def run(self) -> None:
         """Follow the Secret forever."""
         while True:
             await self.refresh()
-            await asyncio.sleep(self._period if self._pair is not None else min(PERIOD_AT_START, self._period))
+            await asyncio.sleep(
+                self._period if self._pair is not None else min(PERIOD_AT_START, self._period)
+            )
 
     async def refresh(self) -> None:
         """Serve the Secret's certificate once all API servers trust it.
@@ -99,8 +120,14 @@ class ServingCertificate:
             if pair != self._pair and await self._is_trusted(pair):
                 self._serving = await asyncio.to_thread(_context, pair, self._client_authorities)
                 self._pair = pair
-                _log.info("serving the certificate of the Secret %s, good until %s", self._where, pair.certificates[0].not_valid_after_utc)
-            self._fault = "" if pair == self._pair else "waiting until all API servers trust its authority"
+                _log.info(
+                    "serving the certificate of the Secret %s, good until %s",
+                    self._where,
+                    pair.certificates[0].not_valid_after_utc,
+                )
+            self._fault = (
+                "" if pair == self._pair else "waiting until all API servers trust its authority"
+            )
         except (ApiError, UnusableError) as error:
             self._next = None
             if str(error) != self._fault:

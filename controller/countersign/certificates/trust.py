@@ -8,7 +8,9 @@ from countersign.certificates.validity import UnusableError, parse
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import items, text
 
-CONFIGURATION: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
+CONFIGURATION: Final = (
+    "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
+)
 
 
 async def trusted(api: Api) -> tuple[x509.Certificate, ...]:

@@ -37,9 +37,13 @@ class Pair:
     @classmethod
     def of(cls, secret: JsonObject) -> "Pair":
         """Raises UnusableError."""
-        certificates, authorities = (parse(text(secret, "data", name), name) for name in ("tls.crt", "ca.crt"))
+        certificates, authorities = (
+            parse(text(secret, "data", name), name) for name in ("tls.crt", "ca.crt")
+        )
         try:
-            key = serialization.load_pem_private_key(base64.b64decode(text(secret, "data", "tls.key")), password=None)
+            key = serialization.load_pem_private_key(
+                base64.b64decode(text(secret, "data", "tls.key")), password=None
+            )
             belongs = key.public_key() == certificates[0].public_key()
         except Exception as error:  # cryptography raises many kinds
             raise UnusableError(f"tls.key: {error}") from error
@@ -50,13 +54,19 @@ class Pair:
     @property
     def key_pem(self) -> bytes:
         encryption = serialization.NoEncryption()
-        pem: bytes = self.key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption)
+        pem: bytes = self.key.private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption
+        )
         return pem
 
     @property
     def data(self) -> dict[str, str]:
         """What `of` reads."""
-        parts = {"tls.crt": bundle(self.certificates), "tls.key": self.key_pem, "ca.crt": bundle(self.authorities)}
+        parts = {
+            "tls.crt": bundle(self.certificates),
+            "tls.key": self.key_pem,
+            "ca.crt": bundle(self.authorities),
+        }
         return {name: base64.b64encode(part).decode("ascii") for name, part in parts.items()}
 
 
@@ -76,19 +86,36 @@ def bundle(certificates: Iterable[x509.Certificate]) -> bytes:
     return b"".join(each.public_bytes(serialization.Encoding.PEM) for each in certificates)
 
 
-def verified(pair: Pair, authorities: Sequence[x509.Certificate], name: str, now: datetime) -> Sequence[x509.Certificate]:
+def verified(
+    pair: Pair, authorities: Sequence[x509.Certificate], name: str, now: datetime
+) -> Sequence[x509.Certificate]:
     """The chain from the certificate to the authority, if an API server that calls `name` would
     accept it. Raises UnusableError.
     """
     certificate, *between = pair.certificates
-    builder = verification.PolicyBuilder().time(now).extension_policies(ca_policy=_AUTHORITY, ee_policy=_CERTIFICATE)
+    builder = (
+        verification.PolicyBuilder()
+        .time(now)
+        .extension_policies(ca_policy=_AUTHORITY, ee_policy=_CERTIFICATE)
+    )
     try:
-        return builder.store(verification.Store(list(authorities))).build_server_verifier(general_name(name)).verify(certificate, between)
+        return (
+            builder.store(verification.Store(list(authorities)))
+            .build_server_verifier(general_name(name))
+            .verify(certificate, between)
+        )
     except Exception as error:  # as above
         raise UnusableError(str(error)) from error
 
 
-def issued(common_name: str, key: Any, by: Pair | None, now: datetime, life: timedelta, *extensions: x509.ExtensionType) -> Pair:
+def issued(
+    common_name: str,
+    key: Any,
+    by: Pair | None,
+    now: datetime,
+    life: timedelta,
+    *extensions: x509.ExtensionType,
+) -> Pair:
     """A new certificate for a new key. With `by` None it is self-signed."""
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
     issuer, signer = (by.certificates[0].subject, by.key) if by else (subject, key)
@@ -97,9 +124,13 @@ def issued(common_name: str, key: Any, by: Pair | None, now: datetime, life: tim
     own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
     authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     serial = int.from_bytes(own.digest) >> 1  # 159 bits at the most
-    builder = x509.CertificateBuilder(issuer, subject, key.public_key(), serial, now - _BACKDATED, now + life)
+    builder = x509.CertificateBuilder(
+        issuer, subject, key.public_key(), serial, now - _BACKDATED, now + life
+    )
     for extension in (own, authority, *extensions):
-        builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
+        builder = builder.add_extension(
+            extension, critical=isinstance(extension, x509.BasicConstraints)
+        )
     certificate = builder.sign(signer, hashes.SHA256())
     return Pair((certificate,), key, by.certificates if by else (certificate,))
 
@@ -111,7 +142,11 @@ def general_name(name: str) -> x509.IPAddress | x509.DNSName:
         return x509.DNSName(name)
 
 
-def _check_usage(_policy: verification.Policy, _certificate: x509.Certificate, usage: x509.ExtendedKeyUsage | None) -> None:
+def _check_usage(
+    _policy: verification.Policy,
+    _certificate: x509.Certificate,
+    usage: x509.ExtendedKeyUsage | None,
+) -> None:
     if usage is not None and not _FOR_SERVERS & set(usage):
         raise ValueError("it is not a server certificate")
 

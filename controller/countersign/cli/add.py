@@ -41,19 +41,58 @@ _REVIEWER_EXAMPLES: Final = """\
 def add_command(arguments: Sequence[str]) -> int:
     """The first argument says what to add."""
     what, *rest = arguments
-    return {"reviewer": _reviewer_command, "agent": agent_command, "cloud-account": cloud_account_command}[what](rest)
+    return {
+        "reviewer": _reviewer_command,
+        "agent": agent_command,
+        "cloud-account": cloud_account_command,
+    }[what](rest)
 
 
 def _reviewer_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("add reviewer", "Register a person who may sign, or add keys to one who is registered.", _REVIEWER_EXAMPLES)
-    parser.add_argument("name", metavar="NAME", help="the person's username, or the name of a Reviewer")
+    parser = command_parser(
+        "add reviewer",
+        "Register a person who may sign, or add keys to one who is registered.",
+        _REVIEWER_EXAMPLES,
+    )
+    parser.add_argument(
+        "name", metavar="NAME", help="the person's username, or the name of a Reviewer"
+    )
     which = parser.add_mutually_exclusive_group(required=True)
-    which.add_argument("--keys", metavar="FILE|URL|LINE", help="public keys: a file, an https address, or the line itself")
-    which.add_argument("--renew", action="store_true", help="let the passkeys of a registered person count for longer")
-    parser.add_argument("--expire-in", type=_duration, metavar="TIME", help="how long the keys count, such as 30d (passkeys: 90d)")
-    parser.add_argument("--username", action="append", default=[], metavar="NAME", help="what `kubectl auth whoami` says (repeatable)")
-    parser.add_argument("--team", action="append", default=[], metavar="NAME", help="a team that this person signs for (repeatable)")
-    parser.add_argument("--confirming", action="store_true", help="keys that this person touches for their own changes, and for no others")
+    which.add_argument(
+        "--keys",
+        metavar="FILE|URL|LINE",
+        help="public keys: a file, an https address, or the line itself",
+    )
+    which.add_argument(
+        "--renew",
+        action="store_true",
+        help="let the passkeys of a registered person count for longer",
+    )
+    parser.add_argument(
+        "--expire-in",
+        type=_duration,
+        metavar="TIME",
+        help="how long the keys count, such as 30d (passkeys: 90d)",
+    )
+    parser.add_argument(
+        "--username",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="what `kubectl auth whoami` says (repeatable)",
+    )
+    parser.add_argument(
+        "--team",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="a team that this person signs for (repeatable)",
+    )
+    parser.add_argument(
+        "--confirming",
+        action="store_true",
+        help="keys that this person touches for their own changes, and for no others",
+    )
     parser.add_argument("--replace", action="store_true", help="remove the person's other keys")
     add_flags(parser)
     options = parser.parse_args(arguments)
@@ -65,14 +104,29 @@ def _reviewer_command(arguments: Sequence[str]) -> int:
         parser.error("--renew keeps all keys: leave out --replace")
     if options.replace and (options.username or options.team):
         parser.error("--replace changes only keys: leave out --username and --team")
-    live = {} if is_dry_run(options) and not (options.replace or options.renew) else registered(kubectl_of(options), options.name)
+    live = (
+        {}
+        if is_dry_run(options) and not (options.replace or options.renew)
+        else registered(kubectl_of(options), options.name)
+    )
     notes, expiry = Terminal(sys.stderr), Expiry.of(options.expire_in, SystemClock().now())
     if options.renew:
         return submit(options, [renewed(options.name, live, expiry)])
     if options.replace:
-        return submit(options, [with_other_keys(options.name, options.keys, live, notes, expiry)], replace=True)
+        return submit(
+            options,
+            [with_other_keys(options.name, options.keys, live, notes, expiry)],
+            replace=True,
+        )
     documents = reviewer_documents(
-        options.name, options.keys, options.username, options.team, live, notes, expiry, confirming=options.confirming
+        options.name,
+        options.keys,
+        options.username,
+        options.team,
+        live,
+        notes,
+        expiry,
+        confirming=options.confirming,
     )
     return submit(options, documents)
 
@@ -86,7 +140,11 @@ def renewed(name: str, live: JsonObject, expiry: "Expiry") -> Json:
         raise CountersignError(
             f"{name} has no passkey. To register one: add reviewer {name} --keys 'LINE', with the line that the page shows."
         )
-    later = {field: [{**key, "notAfter": expiry.passkeys} for key in keys] for field, keys in passkeys.items() if keys}
+    later = {
+        field: [{**key, "notAfter": expiry.passkeys} for key in keys]
+        for field, keys in passkeys.items()
+        if keys
+    }
     return _reviewer(name_of(live), **later)
 
 
@@ -105,7 +163,10 @@ def registered(cluster: Cluster, name: str) -> JsonObject:
     """
     reviewers = items(cluster.read("get", REVIEWERS), "items")
     called = {name_of(each): each for each in reviewers}
-    return next((each for each in reviewers if _is_username(name, each)), called.get(name) or called.get(reviewer_name(name)) or {})
+    return next(
+        (each for each in reviewers if _is_username(name, each)),
+        called.get(name) or called.get(reviewer_name(name)) or {},
+    )
 
 
 def reviewer_documents(
@@ -128,7 +189,11 @@ def reviewer_documents(
     short = name_of(live) or reviewer_name(name)
     _check_person(name, live)
     if not live and not folded(name).startswith(short):
-        notes.say(dim(f"This person's Reviewer is called {short}. To choose its name: add reviewer NAME --username {name}"))
+        notes.say(
+            dim(
+                f"This person's Reviewer is called {short}. To choose its name: add reviewer NAME --username {name}"
+            )
+        )
     known = (name_of(live), *items(live, "spec", "usernames"))
     names = list(usernames) or ([] if name in known else [name])
     field = "confirmingKeys" if confirming else "keys"
@@ -137,7 +202,9 @@ def reviewer_documents(
         "teams": list(teams),
         field: entries(_found(source, notes), items(live, "spec", field), expiry),
     }
-    documents: list[JsonObject] = [_reviewer(short, **{name: value for name, value in spec.items() if value})]
+    documents: list[JsonObject] = [
+        _reviewer(short, **{name: value for name, value in spec.items() if value})
+    ]
     if names:
         documents.append(
             {
@@ -145,18 +212,24 @@ def reviewer_documents(
                 "kind": "ClusterRoleBinding",
                 "metadata": {"name": f"reviewer-{short}"},
                 "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": _REVIEWER_ROLE},
-                "subjects": [{"apiGroup": _RBAC, "kind": "User", "name": username} for username in names],
+                "subjects": [
+                    {"apiGroup": _RBAC, "kind": "User", "name": username} for username in names
+                ],
             }
         )
     return documents
 
 
-def with_other_keys(name: str, source: str, live: JsonObject, notes: Terminal, expiry: "Expiry") -> Json:
+def with_other_keys(
+    name: str, source: str, live: JsonObject, notes: Terminal, expiry: "Expiry"
+) -> Json:
     """The Reviewer `live` with these keys and no others. Raises CountersignError."""
     from countersign.workstation.public_keys import divided, entries, fingerprint  # noqa: PLC0415  # as above
 
     if not live:
-        raise CountersignError(f"There is no Reviewer {reviewer_name(name)}. To register this person, leave out --replace.")
+        raise CountersignError(
+            f"There is no Reviewer {reviewer_name(name)}. To register this person, leave out --replace."
+        )
     _check_person(name, live)
     short = name_of(live)
     found = _found(source, notes)
@@ -169,7 +242,9 @@ def with_other_keys(name: str, source: str, live: JsonObject, notes: Terminal, e
             "Once registration is closed, other people must sign for a new key. Until they have, the old keys stay.\n"
             f"If an old key has leaked, remove it now. That needs no signatures: kubectl edit {REVIEWERS} {short}"
         )
-    return _reviewer(short, **{**mapping(live, "spec"), "keys": united_keys(kept, entries(found, kept, expiry))})
+    return _reviewer(
+        short, **{**mapping(live, "spec"), "keys": united_keys(kept, entries(found, kept, expiry))}
+    )
 
 
 def _check_person(name: str, live: JsonObject) -> None:

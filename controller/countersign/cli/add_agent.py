@@ -14,7 +14,13 @@ from countersign.kube.document import JsonObject, items
 from countersign.kube.errors import CountersignError
 from countersign.reviewing.change_requests import name_of
 from countersign.workstation.additions import add_flags, existing, is_dry_run, submit
-from countersign.workstation.agent_setup import AGENT_ROLE, agent_documents, limited_binding, marked_agents, personal_agent
+from countersign.workstation.agent_setup import (
+    AGENT_ROLE,
+    agent_documents,
+    limited_binding,
+    marked_agents,
+    personal_agent,
+)
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.resource_names import agent_name, namespace_name
@@ -37,7 +43,11 @@ A table, an address book or a file in another encoding has them.
 
 
 def agent_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("add agent", "Register an agent: its account, the people who run it, and its rights.", _EXAMPLES)
+    parser = command_parser(
+        "add agent",
+        "Register an agent: its account, the people who run it, and its rights.",
+        _EXAMPLES,
+    )
     parser.add_argument("name", metavar="NAME", type=agent_name, help="what to call the agent")
     parser.add_argument(
         "--sponsor",
@@ -56,9 +66,21 @@ def agent_command(arguments: Sequence[str]) -> int:
         help="the only namespace in which the agent gets rights (repeatable)",
     )
     others = parser.add_mutually_exclusive_group()
-    others.add_argument("--each", metavar="FILE", help="make an agent for each person in this file, which has one username a line")
-    others.add_argument("--group", metavar="NAME", help="a group that marks agents' logins; each has the name and the rights of its human")
-    others.add_argument("--account", metavar="NAMESPACE/NAME", help="a ServiceAccount that exists; it keeps the rights that it has")
+    others.add_argument(
+        "--each",
+        metavar="FILE",
+        help="make an agent for each person in this file, which has one username a line",
+    )
+    others.add_argument(
+        "--group",
+        metavar="NAME",
+        help="a group that marks agents' logins; each has the name and the rights of its human",
+    )
+    others.add_argument(
+        "--account",
+        metavar="NAMESPACE/NAME",
+        help="a ServiceAccount that exists; it keeps the rights that it has",
+    )
     add_flags(parser)
     options = parser.parse_args(arguments)
     if (options.account or options.group) and options.namespace:
@@ -67,7 +89,9 @@ def agent_command(arguments: Sequence[str]) -> int:
         parser.error("each of these agents has its own human as its sponsor: leave out --sponsor")
     namespace, _, account = (options.account or "").partition("/")
     if options.account and not (namespace and account):
-        parser.error(f"--account {options.account}: write NAMESPACE/NAME, such as ci/{options.account.strip('/') or 'bot'}")
+        parser.error(
+            f"--account {options.account}: write NAMESPACE/NAME, such as ci/{options.account.strip('/') or 'bot'}"
+        )
     if options.group:
         return submit(options, marked_agents(options.name, options.group))
     if options.each:
@@ -76,8 +100,14 @@ def agent_command(arguments: Sequence[str]) -> int:
     if not is_dry_run(options):
         sponsors = new_sponsors(kubectl_of(options), options.name, sponsors)
     if options.account:
-        documents = [each for each in agent_documents(options.name, sponsors) if each["kind"] == "AgentIdentity"]
-        documents[0]["spec"]["subjects"] = [{"kind": "ServiceAccount", "namespace": namespace, "name": account}]
+        documents = [
+            each
+            for each in agent_documents(options.name, sponsors)
+            if each["kind"] == "AgentIdentity"
+        ]
+        documents[0]["spec"]["subjects"] = [
+            {"kind": "ServiceAccount", "namespace": namespace, "name": account}
+        ]
         return submit(options, documents)
     return submit(options, _one_agent(options, sponsors))
 
@@ -86,8 +116,14 @@ def _one_agent(options: argparse.Namespace, sponsors: Sequence[str]) -> list[Jso
     """The objects of one agent with its own account. Raises KubectlError."""
     is_live = not is_dry_run(options)
     starters = logins_of(kubectl_of(options), options.sponsor) if is_live else options.sponsor
-    documents = agent_documents(options.name, sponsors, new_namespace=True, only_in=options.namespace, starters=starters)
-    if is_live and not options.namespace and existing(kubectl_of(options), limited_binding(options.name, {})):
+    documents = agent_documents(
+        options.name, sponsors, new_namespace=True, only_in=options.namespace, starters=starters
+    )
+    if (
+        is_live
+        and not options.namespace
+        and existing(kubectl_of(options), limited_binding(options.name, {}))
+    ):
         return [
             each for each in documents if each.get("roleRef", {}).get("name") != AGENT_ROLE
         ]  # the agent already has rights in some namespaces only
@@ -99,7 +135,9 @@ def new_sponsors(cluster: Cluster, agent: str, sponsors: Sequence[str]) -> list[
 
     Raises KubectlError.
     """
-    [identity] = (each for each in agent_documents(agent, sponsors) if each["kind"] == "AgentIdentity")
+    [identity] = (
+        each for each in agent_documents(agent, sponsors) if each["kind"] == "AgentIdentity"
+    )
     known = logins_of(cluster, items(existing(cluster, identity), "spec", "sponsors"))
     return [each for each in sponsors if not known or not {*logins_of(cluster, [each])} <= {*known}]
 
@@ -108,7 +146,10 @@ def logins_of(cluster: Cluster, sponsors: Sequence[str]) -> list[str]:
     """The usernames of the sponsors, since RBAC does not know Reviewers. Raises KubectlError."""
     if not sponsors:
         return []
-    known = {name_of(each): items(each, "spec", "usernames") for each in items(cluster.read("get", REVIEWERS), "items")}
+    known = {
+        name_of(each): items(each, "spec", "usernames")
+        for each in items(cluster.read("get", REVIEWERS), "items")
+    }
     return [username for sponsor in sponsors for username in known.get(sponsor) or [sponsor]]
 
 
@@ -127,7 +168,9 @@ def agents_for(name: str, people: Sequence[str], only_in: Sequence[str]) -> list
             )
     documents: list[JsonObject] = []
     for agent, person in owners.items():
-        documents += agent_documents(agent, [person], new_namespace=not documents, only_in=only_in, starters=[person])
+        documents += agent_documents(
+            agent, [person], new_namespace=not documents, only_in=only_in, starters=[person]
+        )
     return documents
 
 
@@ -137,9 +180,13 @@ def people_in(file: str) -> list[str]:
         # People save names with the same editors as keys.
         lines = key_lines(Path(file).expanduser().read_bytes())
     except (OSError, RuntimeError) as error:
-        raise CountersignError(f"{file} cannot be read: {getattr(error, 'strerror', None) or error}.") from None
+        raise CountersignError(
+            f"{file} cannot be read: {getattr(error, 'strerror', None) or error}."
+        ) from None
     if wrong := next((line for line in lines if _NO_USERNAME.search(line)), None):
-        raise CountersignError(f"{file}: {wrong!a} is not a username. Write {_PEOPLE}, and save the file as UTF-8.")
+        raise CountersignError(
+            f"{file}: {wrong!a} is not a username. Write {_PEOPLE}, and save the file as UTF-8."
+        )
     if not lines:
         raise CountersignError(f"{file} contains no usernames. Write {_PEOPLE}.")
     return lines

@@ -28,7 +28,16 @@ _USUAL: Final[dict[Cloud, Json]] = {
     Cloud.AZURE: {"audience": "api://AzureADTokenExchange"},
     Cloud.GOOGLE: {},
 }
-_INHERITED: Final = ("protectFrom", "except", "ownWork", "protect", "mode", "approvals", "peopleConfirm", "keepDeleted")
+_INHERITED: Final = (
+    "protectFrom",
+    "except",
+    "ownWork",
+    "protect",
+    "mode",
+    "approvals",
+    "peopleConfirm",
+    "keepDeleted",
+)
 _EXAMPLES: Final = """\
   {program} add cloud-account deployer --role arn:aws:iam::111122223333:role/deployer --agent kiro
   {program} add cloud-account planner --role arn:aws:iam::111122223333:role/planner --agent kiro --unsigned
@@ -38,32 +47,92 @@ _EXAMPLES: Final = """\
 
 def cloud_account_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "add cloud-account", "Register a ServiceAccount that a cloud trusts, so that its use needs signatures.", _EXAMPLES
+        "add cloud-account",
+        "Register a ServiceAccount that a cloud trusts, so that its use needs signatures.",
+        _EXAMPLES,
     )
     parser.add_argument(
-        "account", metavar="[NAMESPACE/]NAME", help="the ServiceAccount; it is created if needed (default namespace: cloud)"
+        "account",
+        metavar="[NAMESPACE/]NAME",
+        help="the ServiceAccount; it is created if needed (default namespace: cloud)",
     )
     parser.add_argument("--role", metavar="ROLE", help=ROLE_FORMS)
-    parser.add_argument("--audience", metavar="TEXT", help="the audience that the cloud expects (AWS and Azure: their usual one)")
-    parser.add_argument("--session", type=duration, metavar="TIME", help="the longest session that the cloud gives (AWS at first: 1h)")
-    parser.add_argument("--use-within", type=duration, metavar="TIME", help="how long signatures buy new tokens (at first: 1h)")
-    parser.add_argument("--unsigned", action=argparse.BooleanOptionalAction, help="nobody has to sign: for a role that can delete nothing")
-    parser.add_argument("--agent", action="append", default=[], type=agent_name, metavar="NAME", help="an agent that may ask (repeatable)")
-    parser.add_argument("--user", action="append", default=[], metavar="USERNAME", help="a person who may ask (repeatable)")
+    parser.add_argument(
+        "--audience",
+        metavar="TEXT",
+        help="the audience that the cloud expects (AWS and Azure: their usual one)",
+    )
+    parser.add_argument(
+        "--session",
+        type=duration,
+        metavar="TIME",
+        help="the longest session that the cloud gives (AWS at first: 1h)",
+    )
+    parser.add_argument(
+        "--use-within",
+        type=duration,
+        metavar="TIME",
+        help="how long signatures buy new tokens (at first: 1h)",
+    )
+    parser.add_argument(
+        "--unsigned",
+        action=argparse.BooleanOptionalAction,
+        help="nobody has to sign: for a role that can delete nothing",
+    )
+    parser.add_argument(
+        "--agent",
+        action="append",
+        default=[],
+        type=agent_name,
+        metavar="NAME",
+        help="an agent that may ask (repeatable)",
+    )
+    parser.add_argument(
+        "--user",
+        action="append",
+        default=[],
+        metavar="USERNAME",
+        help="a person who may ask (repeatable)",
+    )
     add_flags(parser)
     options = parser.parse_args(arguments)
     place, _, name = options.account.lower().rpartition("/")
-    namespace, cluster = namespace_name(place or "cloud"), None if is_dry_run(options) else kubectl_of(options)
+    namespace, cluster = (
+        namespace_name(place or "cloud"),
+        None if is_dry_run(options) else kubectl_of(options),
+    )
     home = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
-    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name, "namespace": namespace}}
+    account = {
+        "apiVersion": "v1",
+        "kind": "ServiceAccount",
+        "metadata": {"name": name, "namespace": namespace},
+    }
     environment = _environment(cluster, home) if cluster else protect.environment(namespace, 1)
-    entries = {(each["namespace"], each["name"]): each for each in items(environment, "spec", "cloudAccounts")}
-    found = {"namespace": namespace, "name": name, "role": annotated_role(existing(cluster, account)) if cluster else ""}
+    entries = {
+        (each["namespace"], each["name"]): each
+        for each in items(environment, "spec", "cloudAccounts")
+    }
+    found = {
+        "namespace": namespace,
+        "name": name,
+        "role": annotated_role(existing(cluster, account)) if cluster else "",
+    }
     entries[namespace, name] = _entry(entries.get((namespace, name), found), options)
     environment["spec"]["cloudAccounts"] = list(entries.values())
-    askers = [_subject("User", each) for each in options.user] + [each for agent in options.agent for each in _subjects(cluster, agent)]
+    askers = [_subject("User", each) for each in options.user] + [
+        each for agent in options.agent for each in _subjects(cluster, agent)
+    ]
     # The rights come last, when the environment is in force.
-    return submit(options, [home, environment, account, *(_rights(cluster, namespace, name, askers) if askers else ())], replace=True)
+    return submit(
+        options,
+        [
+            home,
+            environment,
+            account,
+            *(_rights(cluster, namespace, name, askers) if askers else ()),
+        ],
+        replace=True,
+    )
 
 
 def duration(written: str) -> str:
@@ -75,16 +144,22 @@ def duration(written: str) -> str:
 
 
 def _entry(old: JsonObject, options: argparse.Namespace) -> Json:
-    given = {key: getattr(options, key) for key in ("role", "audience", "session", "unsigned")} | {"useWithin": options.use_within}
+    given = {key: getattr(options, key) for key in ("role", "audience", "session", "unsigned")} | {
+        "useWithin": options.use_within
+    }
     entry = {**old, **{key: value for key, value in given.items() if value is not None}}
     cloud = cloud_of(entry["role"])
     if cloud is None:
         raise CountersignError(f"Give --role: {ROLE_FORMS}.")
     entry |= {key: value for key, value in _USUAL[cloud].items() if key not in entry}
     if missing := [f"--{key}" for key in ("audience", "session") if key not in entry]:
-        raise CountersignError(f"For {cloud}, also give {' and '.join(missing)}: {MANUAL}cloud-{cloud.lower()}.md")
+        raise CountersignError(
+            f"For {cloud}, also give {' and '.join(missing)}: {MANUAL}cloud-{cloud.lower()}.md"
+        )
     if cloud is Cloud.AWS and parse_duration(entry["session"]) < timedelta(hours=1):
-        raise CountersignError("Each AWS role allows sessions of 1h or more. Give its MaxSessionDuration as --session.")
+        raise CountersignError(
+            "Each AWS role allows sessions of 1h or more. Give its MaxSessionDuration as --session."
+        )
     return entry
 
 
@@ -99,14 +174,21 @@ def _environment(cluster: Cluster, home: JsonObject) -> Json:
     new = protect.environment(namespace, 1)
     if existing(cluster, new):
         return protect.environment(namespace, old=protect.live(cluster, namespace))
-    labels = {**strings(existing(cluster, home), "metadata", "labels"), "kubernetes.io/metadata.name": namespace}
+    labels = {
+        **strings(existing(cluster, home), "metadata", "labels"),
+        "kubernetes.io/metadata.name": namespace,
+    }
     ranked = {
-        (each.mode is Mode.ENFORCE, each.protect_from.strictness, each.approvals.required): mapping(document, "spec")
+        (each.mode is Mode.ENFORCE, each.protect_from.strictness, each.approvals.required): mapping(
+            document, "spec"
+        )
         for document in items(cluster.read("get", f"protectedenvironments.{GROUP}"), "items")
         if (each := parse_environment(document)).covers(namespace, labels)
     }
     if ranked:
-        new["spec"] |= {key: value for key, value in ranked[max(ranked)].items() if key in _INHERITED}
+        new["spec"] |= {
+            key: value for key, value in ranked[max(ranked)].items() if key in _INHERITED
+        }
     return new
 
 
@@ -123,7 +205,9 @@ def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
     for each in items(identity_of(cluster, agent), "spec", "subjects") if cluster else usual:
         kind, name = each["kind"], each["name"]
         if each.get("groups") or each.get("extra") or (kind == "User" and {"*", "?"} & set(name)):
-            raise CountersignError(f"RBAC cannot name exactly the logins of the agent {agent}. Name each person who runs it with --user.")
+            raise CountersignError(
+                f"RBAC cannot name exactly the logins of the agent {agent}. Name each person who runs it with --user."
+            )
         if kind != "ServiceAccount":
             yield _subject(kind, name)
         elif name == "*":
@@ -132,13 +216,24 @@ def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
             yield {"kind": kind, "namespace": each["namespace"], "name": name}
 
 
-def _rights(cluster: Cluster | None, namespace: str, name: str, askers: Sequence[Json]) -> Iterator[Json]:
+def _rights(
+    cluster: Cluster | None, namespace: str, name: str, askers: Sequence[Json]
+) -> Iterator[Json]:
     """To find the account, to wait for signatures, and to ask for its tokens.
 
     Those who had these rights keep them.
     """
-    reads = {"apiGroups": [GROUP], "resources": ["changerequests", "protectedenvironments"], "verbs": ["get", "list", "watch"]}
-    asks = {"apiGroups": [""], "resources": ["serviceaccounts/token"], "resourceNames": [name], "verbs": ["create"]}
+    reads = {
+        "apiGroups": [GROUP],
+        "resources": ["changerequests", "protectedenvironments"],
+        "verbs": ["get", "list", "watch"],
+    }
+    asks = {
+        "apiGroups": [""],
+        "resources": ["serviceaccounts/token"],
+        "resourceNames": [name],
+        "verbs": ["create"],
+    }
     for kind, metadata, rule in (
         ("ClusterRole", {"name": "cloud-logins"}, reads),
         ("Role", {"name": f"cloud-login-{name}", "namespace": namespace}, asks),

@@ -15,14 +15,31 @@ from countersign.cli.run import log_in, make_agent
 from countersign.kube.document import items, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
-from countersign.workstation.agent_login import Context, Login, check_login, check_mark, private_folder
+from countersign.workstation.agent_login import (
+    Context,
+    Login,
+    check_login,
+    check_mark,
+    private_folder,
+)
 from countersign.workstation.agent_setup import personal_agent
 from countersign.workstation.agent_token import account_in, identity_of, not_yours
 from countersign.workstation.arguments import command_parser, contexts_of, flags_of, kubectl_of
 from countersign.workstation.autorun import naming, tokens, wrapping
 from countersign.workstation.autorun.agents_files import kubeconfig_text, login_entry, managed_files
 from countersign.workstation.autorun.coverage import coverage
-from countersign.workstation.autorun.places import EXPORTS, KUBECONFIG, PAGE, PLUGIN, RECORD, SCRIPT, is_agents, own_folder, plugin, short
+from countersign.workstation.autorun.places import (
+    EXPORTS,
+    KUBECONFIG,
+    PAGE,
+    PLUGIN,
+    RECORD,
+    SCRIPT,
+    is_agents,
+    own_folder,
+    plugin,
+    short,
+)
 from countersign.workstation.autorun.plan import Plan, Record, recorded
 from countersign.workstation.autorun.signs import ANY_TOOL, tool_in
 from countersign.workstation.autorun.tools import TOOLS, exports
@@ -31,7 +48,16 @@ from countersign.workstation.current_context import current_context
 from countersign.workstation.kubectl import Cluster, KubectlError
 from countersign.workstation.program_name import program
 from countersign.workstation.resource_names import agent_name
-from countersign.workstation.terminal import NoTerminalError, Terminal, bold, dim, green, red, write_document, yellow
+from countersign.workstation.terminal import (
+    NoTerminalError,
+    Terminal,
+    bold,
+    dim,
+    green,
+    red,
+    write_document,
+    yellow,
+)
 
 _EXAMPLES: Final = """\
   {program} autorun kiro                           Claude Code, Codex and Gemini CLI act as the agent kiro
@@ -46,14 +72,25 @@ _EXAMPLES: Final = """\
 def autorun_command(arguments: Sequence[str]) -> int:
     options = _options(arguments)
     if options.managed:
-        contexts = [_for_everybody(cluster, options.agent, options.namespace) for cluster in contexts_of(options)]
-        write_document("\n".join(f"==> {place} <==\n{file}" for place, file in managed_files(options.agent, contexts)))
+        contexts = [
+            _for_everybody(cluster, options.agent, options.namespace)
+            for cluster in contexts_of(options)
+        ]
+        write_document(
+            "\n".join(
+                f"==> {place} <==\n{file}" for place, file in managed_files(options.agent, contexts)
+            )
+        )
         return 0
     if os.name == "nt":
-        raise CountersignError(f"autorun needs Linux, macOS or WSL. Here, start each agent with: {program()} run AGENT -- COMMAND")
+        raise CountersignError(
+            f"autorun needs Linux, macOS or WSL. Here, start each agent with: {program()} run AGENT -- COMMAND"
+        )
     files = [str(Path(file).absolute()) for file in kubectl_of(options).kubeconfigs()]
     if (tool := tool_in(os.environ)) or any(map(is_agents, files)):
-        raise CountersignError(f"Only people change this, and this shell belongs to {tool or ANY_TOOL}. {PAGE}")
+        raise CountersignError(
+            f"Only people change this, and this shell belongs to {tool or ANY_TOOL}. {PAGE}"
+        )
     # Each call begins with the files as they would be without us, so it replaces the last one.
     plan, last = Plan(), recorded()
     with ending_in_order():
@@ -66,7 +103,12 @@ def autorun_command(arguments: Sequence[str]) -> int:
             _switch_off(plan, Terminal(), yes=options.yes)
             return 0
         try:
-            _switch_on(plan, Record(options.agent, kubeconfigs=files, edits=last.edits), options, Terminal())
+            _switch_on(
+                plan,
+                Record(options.agent, kubeconfigs=files, edits=last.edits),
+                options,
+                Terminal(),
+            )
         finally:
             tokens.forget()
     return 0
@@ -80,24 +122,52 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
         _EXAMPLES,
     )
     parser.add_argument(
-        "agent", metavar="AGENT", nargs="?", type=agent_name, help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})"
+        "agent",
+        metavar="AGENT",
+        nargs="?",
+        type=agent_name,
+        help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})",
     )
     what = parser.add_mutually_exclusive_group()
-    what.add_argument("--new", action="store_true", help="first create the agent's account, identity and rights, if they are missing")
-    what.add_argument("--off", action="store_true", help="take out what autorun has put in, and delete the agent's tokens")
-    what.add_argument("--managed", action="store_true", help="print the files for all machines of a company, and change nothing")
-    parser.add_argument("--wrap-login", action="store_true", help="also cover tools without a setting; this changes your kubeconfig")
+    what.add_argument(
+        "--new",
+        action="store_true",
+        help="first create the agent's account, identity and rights, if they are missing",
+    )
+    what.add_argument(
+        "--off",
+        action="store_true",
+        help="take out what autorun has put in, and delete the agent's tokens",
+    )
+    what.add_argument(
+        "--managed",
+        action="store_true",
+        help="print the files for all machines of a company, and change nothing",
+    )
     parser.add_argument(
-        "-n", "--namespace", default="", metavar="NAME", help="the agent's namespace; with --new, the only one in which it gets rights"
+        "--wrap-login",
+        action="store_true",
+        help="also cover tools without a setting; this changes your kubeconfig",
+    )
+    parser.add_argument(
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        help="the agent's namespace; with --new, the only one in which it gets rights",
     )
     parser.add_argument("-y", "--yes", action="store_true", help="apply it without asking")
     options = parser.parse_args(arguments)
     if not (options.agent or options.off):
-        parser.error(f"name the agent, such as: {parser.prog} {'--managed claude' if options.managed else 'kiro'}")
+        parser.error(
+            f"name the agent, such as: {parser.prog} {'--managed claude' if options.managed else 'kiro'}"
+        )
     if options.wrap_login and (options.off or options.managed):
         parser.error("--wrap-login goes with neither --off nor --managed: leave it out")
     if not options.managed and any(flag.startswith("--as") for flag in flags_of(options)):
-        parser.error("the agent's tokens are fetched with your own login: leave out --as and --as-group")
+        parser.error(
+            "the agent's tokens are fetched with your own login: leave out --as and --as-group"
+        )
     return options
 
 
@@ -112,25 +182,55 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
         naming.put_in(plan, record, tool)
     clusters = [_contexts(cluster, record, options, terminal) for cluster in contexts_of(options)]
     chosen = {each[0].name: each[0] for each in clusters}
-    contexts = {**chosen, **{context.name: context for each in clusters for context in each}, **chosen}
+    contexts = {
+        **chosen,
+        **{context.name: context for each in clusters for context in each},
+        **chosen,
+    }
     record.servers = [text(each.place, "cluster", "server") for each in chosen.values()]
     told = f"+ logs in as {record.agent}, with the context {', '.join(contexts)}"
-    plan.write(own_folder() / KUBECONFIG, kubeconfig_text(record.agent, list(contexts.values())), [told])
-    plan.write(own_folder() / EXPORTS, exports(own_folder()), ["+ names that kubeconfig, for shells"])
+    plan.write(
+        own_folder() / KUBECONFIG, kubeconfig_text(record.agent, list(contexts.values())), [told]
+    )
+    plan.write(
+        own_folder() / EXPORTS, exports(own_folder()), ["+ names that kubeconfig, for shells"]
+    )
     if options.wrap_login:
-        wrapping.wrap(plan, record, {context.name: each[0] for each in reversed(clusters) for context in each})
-    flags = [*(flag for flag in flags_of(options) if flag.startswith("--kubeconfig")), *(f"--context={name}" for name in chosen)]
+        wrapping.wrap(
+            plan, record, {context.name: each[0] for each in reversed(clusters) for context in each}
+        )
+    flags = [
+        *(flag for flag in flags_of(options) if flag.startswith("--kubeconfig")),
+        *(f"--context={name}" for name in chosen),
+    ]
     flags += [f"--namespace={options.namespace}"] if options.namespace else []
-    record.line = shlex.join([record.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])])
+    record.line = shlex.join(
+        [record.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])]
+    )
     plan.write(own_folder() / RECORD, record.text(), ["+ your files as they were, for --off"])
     if _apply(plan, terminal, yes=options.yes):
-        terminal.say(bold("Restart the tools that are running."), f" They begin in the context {next(iter(chosen))}, whichever is yours.")
+        terminal.say(
+            bold("Restart the tools that are running."),
+            f" They begin in the context {next(iter(chosen))}, whichever is yours.",
+        )
     for found in coverage():
-        terminal.say(*((yellow(found.message), f" Remedy: {found.remedy}") if found.remedy else (green(found.message),)))
-    terminal.say(dim(f"This is a seat belt, no lock: an agent that clears its environment acts as you. {PAGE}"))
+        terminal.say(
+            *(
+                (yellow(found.message), f" Remedy: {found.remedy}")
+                if found.remedy
+                else (green(found.message),)
+            )
+        )
+    terminal.say(
+        dim(
+            f"This is a seat belt, no lock: an agent that clears its environment acts as you. {PAGE}"
+        )
+    )
 
 
-def _contexts(cluster: Cluster, record: Record, options: argparse.Namespace, terminal: Terminal) -> list[Context]:
+def _contexts(
+    cluster: Cluster, record: Record, options: argparse.Namespace, terminal: Terminal
+) -> list[Context]:
     """The contexts that `run` would give the agent there, the chosen one first, with a login that
     was tried. Raises CountersignError.
     """
@@ -138,13 +238,21 @@ def _contexts(cluster: Cluster, record: Record, options: argparse.Namespace, ter
         try:
             make_agent(cluster, record.agent, options.namespace, terminal, yes=options.yes)
         except KubectlError as error:
-            raise not_yours(cluster, record.agent, error) if error.not_permitted else error from None
+            raise (
+                not_yours(cluster, record.agent, error) if error.not_permitted else error
+            ) from None
     identity = identity_of(cluster, record.agent, making=f"autorun --new {record.agent}")
     with private_folder() as folder:
         login = Login(record.agent, Path(folder))
         sentences = list(log_in(login, cluster, record.agent, options.namespace))
         chosen = login.contexts[0]
-        user = login_entry(plugin(), record.agent, chosen.name, chosen.place, [f"--from={file}" for file in record.kubeconfigs])
+        user = login_entry(
+            plugin(),
+            record.agent,
+            chosen.name,
+            chosen.place,
+            [f"--from={file}" for file in record.kubeconfigs],
+        )
         contexts = [replace(each, user=user) for each in login.contexts]
         login.kubeconfig.write_text(kubeconfig_text(record.agent, contexts), encoding="utf-8")
         agents = cluster.logged_in_by(str(login.kubeconfig))
@@ -159,15 +267,27 @@ def _contexts(cluster: Cluster, record: Record, options: argparse.Namespace, ter
 
 def _for_everybody(cluster: Cluster, agent: str, namespace: str) -> Context:
     """A context that names nothing of this machine. Raises CountersignError."""
-    identities = {text(each, "metadata", "name"): each for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")}
+    identities = {
+        text(each, "metadata", "name"): each
+        for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")
+    }
     each_has_one = any(
-        name == personal_agent(agent, person) for name, each in identities.items() for person in items(each, "spec", "sponsors")
+        name == personal_agent(agent, person)
+        for name, each in identities.items()
+        for person in items(each, "spec", "sponsors")
     )
     if not each_has_one and agent not in identities:
-        raise CountersignError(f"There is no agent {agent!a}. Make one for each person first: {program()} add agent {agent} --each FILE")
+        raise CountersignError(
+            f"There is no agent {agent!a}. Make one for each person first: {program()} add agent {agent} --each FILE"
+        )
     own = current_context(cluster)
     name, place = text(items(own, "contexts")[0], "name"), items(own, "clusters")[0]
-    return Context(name, place, namespace, login_entry(PLUGIN, agent, name, place, ["--each"] if each_has_one else []))
+    return Context(
+        name,
+        place,
+        namespace,
+        login_entry(PLUGIN, agent, name, place, ["--each"] if each_has_one else []),
+    )
 
 
 def _switch_off(plan: Plan, terminal: Terminal, *, yes: bool) -> None:

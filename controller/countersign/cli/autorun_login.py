@@ -30,27 +30,57 @@ def login_command(arguments: Sequence[str]) -> int:
         allow_abbrev=False,
     )
     parser.add_argument("agent", metavar="AGENT", help="name of an AgentIdentity")
-    parser.add_argument("--server", required=True, metavar="URL", help="the API server that will get the credential")
-    parser.add_argument("--context", default="", metavar="NAME", help="the person's context, if several lead to that server")
-    parser.add_argument("--from", dest="files", action="append", metavar="FILE", help="the person's kubeconfig (repeatable)")
-    parser.add_argument("--each", action="store_true", help="add the person's name to AGENT, as `add agent --each` does")
+    parser.add_argument(
+        "--server", required=True, metavar="URL", help="the API server that will get the credential"
+    )
+    parser.add_argument(
+        "--context",
+        default="",
+        metavar="NAME",
+        help="the person's context, if several lead to that server",
+    )
+    parser.add_argument(
+        "--from",
+        dest="files",
+        action="append",
+        metavar="FILE",
+        help="the person's kubeconfig (repeatable)",
+    )
+    parser.add_argument(
+        "--each",
+        action="store_true",
+        help="add the person's name to AGENT, as `add agent --each` does",
+    )
     options = parser.parse_args(arguments)
     end_in_order()
-    files = options.files or (os.environ.get("COUNTERSIGN_OWN_KUBECONFIG") or str(Path.home() / ".kube/config")).split(os.pathsep)
-    got, is_repeated = answer(Wanted(options.agent, options.server, options.context, tuple(files), options.each), _asker(), fetch, time)
+    files = options.files or (
+        os.environ.get("COUNTERSIGN_OWN_KUBECONFIG") or str(Path.home() / ".kube/config")
+    ).split(os.pathsep)
+    got, is_repeated = answer(
+        Wanted(options.agent, options.server, options.context, tuple(files), options.each),
+        _asker(),
+        fetch,
+        time,
+    )
     if not is_repeated:
         said = f"Logged in as {got.agent}, since this shell belongs to {tool_in(os.environ) or ANY_TOOL}."
-        Terminal(sys.stderr).say(f"No login for {got.agent}. {got.failure}" if got.failure else said, f" {PAGE}")
+        Terminal(sys.stderr).say(
+            f"No login for {got.agent}. {got.failure}" if got.failure else said, f" {PAGE}"
+        )
     if got.failure:
         return 1
-    write_document(json.dumps({"apiVersion": _version(), "kind": "ExecCredential", "status": got.status}))
+    write_document(
+        json.dumps({"apiVersion": _version(), "kind": "ExecCredential", "status": got.status})
+    )
     return 0
 
 
 def _version() -> str:
     """Clients take only the version that they asked for, and clouds' entries ask for v1beta1."""
     with suppress(ValueError):
-        return text(json.loads(os.environ.get("KUBERNETES_EXEC_INFO", "")), "apiVersion") or EXEC_API
+        return (
+            text(json.loads(os.environ.get("KUBERNETES_EXEC_INFO", "")), "apiVersion") or EXEC_API
+        )
     return EXEC_API
 
 

@@ -42,14 +42,25 @@ def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | Counte
     every: Sequence[JsonObject] = ()
     found = set()
     for name in names:
-        matching = list({name_of(each): each for each in [latest[act_of(each)] for each in _matching(name, open_ones)]}.values())
+        matching = list(
+            {
+                name_of(each): each
+                for each in [latest[act_of(each)] for each in _matching(name, open_ones)]
+            }.values()
+        )
         if not matching:
             every = every or items(cluster.read("get", CHANGE_REQUESTS), "items")
             matching = list(_matching(name, every))
         if not matching:
-            yield CountersignError(f"No change request has {name!a} in its name. It may have ended long ago, or this is another cluster.")
+            yield CountersignError(
+                f"No change request has {name!a} in its name. It may have ended long ago, or this is another cluster."
+            )
         elif len(matching) > 1:
-            yield CountersignError("\n  ".join([f"{name!a} is a part of several names. Which one?", *map(name_of, matching)]))
+            yield CountersignError(
+                "\n  ".join(
+                    [f"{name!a} is a part of several names. Which one?", *map(name_of, matching)]
+                )
+            )
         elif name_of(matching[0]) not in found:
             found.add(name_of(matching[0]))
             yield matching[0]
@@ -76,11 +87,19 @@ def each_by_itself(found: Iterable[_Acted | CountersignError], act: Callable[[_A
 
 def _matching(part: str, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
     part = part.rpartition("/")[2]  # as `kubectl get -o name` writes it
-    ways: Sequence[Callable[[str], bool]] = (part.__eq__, lambda name: name.endswith(f"-{part}"), lambda name: part in name)
-    return next(filter(None, ([each for each in requests if fits(name_of(each))] for fits in ways)), [])
+    ways: Sequence[Callable[[str], bool]] = (
+        part.__eq__,
+        lambda name: name.endswith(f"-{part}"),
+        lambda name: part in name,
+    )
+    return next(
+        filter(None, ([each for each in requests if fits(name_of(each))] for fits in ways)), []
+    )
 
 
-def approving(requests: Sequence[JsonObject], verb: str = "approve", flags: Sequence[str] = ()) -> str:
+def approving(
+    requests: Sequence[JsonObject], verb: str = "approve", flags: Sequence[str] = ()
+) -> str:
     """The command that signs for all these requests, or confirms them.
 
     For several requests, it only has the ends of their names.
@@ -88,7 +107,14 @@ def approving(requests: Sequence[JsonObject], verb: str = "approve", flags: Sequ
     `flags`: kubectl's own, with which this person has found them.
     """
     names = [name_of(request) for request in requests]
-    return " ".join([program(), verb, *(names if len(names) == 1 else [name.rpartition("-")[2] for name in names]), *map(quote, flags)])
+    return " ".join(
+        [
+            program(),
+            verb,
+            *(names if len(names) == 1 else [name.rpartition("-")[2] for name in names]),
+            *map(quote, flags),
+        ]
+    )
 
 
 def username_of(cluster: Cluster) -> str:

@@ -33,32 +33,53 @@ _EXAMPLES: Final = """\
 
 
 def changes_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("changes", "List what agents deleted, changed and made, and whether it can be undone.", _EXAMPLES)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="show the difference: of a change, or of NAMESPACE/NAME of an object")
+    parser = command_parser(
+        "changes",
+        "List what agents deleted, changed and made, and whether it can be undone.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "names",
+        nargs="*",
+        metavar="NAME",
+        help="show the difference: of a change, or of NAMESPACE/NAME of an object",
+    )
     add_choice(parser)
     parser.add_argument("-o", "--output", choices=["json"], type=str.lower, help="for programs")
     options = parser.parse_intermixed_args(arguments)
-    cluster, choice = kubectl_of(options), Choice(options.by, options.since, options.namespace, options.names)
+    cluster, choice = (
+        kubectl_of(options),
+        Choice(options.by, options.since, options.namespace, options.names),
+    )
     with own_login(cluster, shlex.join(["changes", *arguments])):
         show_changes(cluster, Terminal(), choice, SystemClock().now(), as_json=bool(options.output))
     return 0
 
 
-def show_changes(cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, *, as_json: bool = False) -> None:
+def show_changes(
+    cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, *, as_json: bool = False
+) -> None:
     """Raises CountersignError."""
     store = Store(cluster)
-    changes = store.opened([each for each in store.chosen(choice) if each.by or choice.names or choice.namespace])
+    changes = store.opened(
+        [each for each in store.chosen(choice) if each.by or choice.names or choice.namespace]
+    )
     steps = plan(changes, look(cluster, (each.entry.place for each in changes)))
-    rows = sorted((row for step in steps for row in verdicts(step)), key=lambda row: row[0].entry.at)
+    rows = sorted(
+        (row for step in steps for row in verdicts(step)), key=lambda row: row[0].entry.at
+    )
     reach = _reach(store.reach(), changes, choice)
     if as_json:
         listed_changes = [
-            {"name": each.entry.name, **each.entry.head(), "fields": _fields(each), "undo": verdict} for each, verdict in rows
+            {"name": each.entry.name, **each.entry.head(), "fields": _fields(each), "undo": verdict}
+            for each, verdict in rows
         ]
         write_document(json.dumps({"changes": listed_changes, "reach": reach}, indent=2) + "\n")
         return
     if not store.is_on:
-        terminal.say(yellow("New changes are not kept: the chart's value history.enabled is false."))
+        terminal.say(
+            yellow("New changes are not kept: the chart's value history.enabled is false.")
+        )
     if not rows:
         terminal.say("No such changes are kept.")
     elif choice.names:
@@ -66,11 +87,22 @@ def show_changes(cluster: Cluster, terminal: Terminal, choice: Choice, now: date
             _show_difference(terminal, change, verdict)
         return
     else:
-        terminal.table(("NAME", "AGE", "BY", "DID", "OBJECT", "UNDO", "FIELDS"), [_row(change, verdict, now) for change, verdict in rows])
+        terminal.table(
+            ("NAME", "AGE", "BY", "DID", "OBJECT", "UNDO", "FIELDS"),
+            [_row(change, verdict, now) for change, verdict in rows],
+        )
         terminal.say(f"\nTake them back: {program()} undo NAME, or undo --by AGENT --since TIME")
     for agent, times in reach.items():
-        gaps = [f" Some {pool} up to {times[pool]} had to make room." for pool in (DELETIONS, UPDATES) if pool in times]
-        terminal.say(f"{agent}:", f" kept back to {times['oldest']}." if "oldest" in times else "", *map(yellow, gaps))
+        gaps = [
+            f" Some {pool} up to {times[pool]} had to make room."
+            for pool in (DELETIONS, UPDATES)
+            if pool in times
+        ]
+        terminal.say(
+            f"{agent}:",
+            f" kept back to {times['oldest']}." if "oldest" in times else "",
+            *map(yellow, gaps),
+        )
 
 
 def _reach(pushed: JsonObject, changes: Sequence[Change], choice: Choice) -> Json:
@@ -95,13 +127,24 @@ def _fields(change: Change) -> list[str]:
 def _row(change: Change, verdict: str, now: datetime) -> Sequence[str]:
     entry, fields = change.entry, _fields(change)
     age = in_one_unit(now - entry.at)
-    return entry.name, age, entry.by or "Kubernetes", _DID[entry.operation], entry.place.words, verdict, listed(fields, 2) if fields else ""
+    return (
+        entry.name,
+        age,
+        entry.by or "Kubernetes",
+        _DID[entry.operation],
+        entry.place.words,
+        verdict,
+        listed(fields, 2) if fields else "",
+    )
 
 
 def _show_difference(terminal: Terminal, change: Change, verdict: str) -> None:
     entry = change.entry
     terminal.say(
-        bold(f"{entry.name}: {entry.username} {_DID[entry.operation]} {entry.place.words} at {render_time(entry.at)}."), f" Undo: {verdict}"
+        bold(
+            f"{entry.name}: {entry.username} {_DID[entry.operation]} {entry.place.words} at {render_time(entry.at)}."
+        ),
+        f" Undo: {verdict}",
     )
     sides = [side(items(change.body, "fields"), member) for member in ("old", "new")]
     if "object" in change.body:
@@ -110,8 +153,13 @@ def _show_difference(terminal: Terminal, change: Change, verdict: str) -> None:
         document.get("metadata", {}).get("annotations", {}).pop(APPLIED, None)
         # As `kubectl diff` hides them; tools copy values into annotations.
         if entry.place.kind == "secrets":
-            for hidden in (document.get("data", {}), document.get("metadata", {}).get("annotations", {})):
+            for hidden in (
+                document.get("data", {}),
+                document.get("metadata", {}).get("annotations", {}),
+            ):
                 hidden.update(dict.fromkeys(hidden, f"*** ({when})"))
     before, after = (to_yaml([each]).splitlines() if each else [] for each in sides)
     for line in unified_diff(before, after, "before", "after", n=20, lineterm=""):
-        terminal.say(red(line) if line.startswith("-") else green(line) if line.startswith("+") else line)
+        terminal.say(
+            red(line) if line.startswith("-") else green(line) if line.startswith("+") else line
+        )

@@ -25,8 +25,19 @@ from countersign.resources.cloud import TOKEN, Cloud, CloudAccount, cloud_of
 from countersign.resources.intent import ANNOTATION_INTENT
 from countersign.resources.names import ANNOTATION_REASON, GROUP
 from countersign.workstation import child
-from countersign.workstation.arguments import ask_for_dashes, command_parser, divided, flags_of, kubectl_of
-from countersign.workstation.cloud_variables import TOKEN_FILE, login_variables, other_logins, without_logins
+from countersign.workstation.arguments import (
+    ask_for_dashes,
+    command_parser,
+    divided,
+    flags_of,
+    kubectl_of,
+)
+from countersign.workstation.cloud_variables import (
+    TOKEN_FILE,
+    login_variables,
+    other_logins,
+    without_logins,
+)
 from countersign.workstation.kubectl import Cluster, KubectlError
 from countersign.workstation.once import once
 from countersign.workstation.program_name import program
@@ -48,10 +59,18 @@ Exit status: the command's; 75 if the request expired, 77 if a human rejected it
 
 def cloud_command(arguments: Sequence[str]) -> int:
     own, command = divided(arguments)
-    parser = command_parser("cloud", "Ask for a login to a cloud, wait until people have signed, then run a command with it.", _EXAMPLES)
+    parser = command_parser(
+        "cloud",
+        "Ask for a login to a cloud, wait until people have signed, then run a command with it.",
+        _EXAMPLES,
+    )
     parser.usage = f"{parser.prog} ACCOUNT [--reason TEXT] -- COMMAND"
-    parser.add_argument("account", metavar="ACCOUNT", help="a registered cloud account, as NAME or NAMESPACE/NAME")
-    parser.add_argument("--reason", metavar="TEXT", default="", help="why you need it, for the reviewers")
+    parser.add_argument(
+        "account", metavar="ACCOUNT", help="a registered cloud account, as NAME or NAMESPACE/NAME"
+    )
+    parser.add_argument(
+        "--reason", metavar="TEXT", default="", help="why you need it, for the reviewers"
+    )
     _, more = parser.parse_known_args(own)
     if more and not more[0].startswith("-"):
         ask_for_dashes(parser, own, more[0])
@@ -63,16 +82,36 @@ def cloud_command(arguments: Sequence[str]) -> int:
     def wait(name: str) -> int:
         if options.reason:
             try:
-                cluster.text("annotate", "--overwrite", CHANGE_REQUESTS, name, f"{ANNOTATION_REASON}={options.reason}")
+                cluster.text(
+                    "annotate",
+                    "--overwrite",
+                    CHANGE_REQUESTS,
+                    name,
+                    f"{ANNOTATION_REASON}={options.reason}",
+                )
             except KubectlError as error:
                 terminal.say(f"Your reason was not recorded: {error}")
         return wait_command([*flags_of(options), name])
 
     with child.ending_in_order(), TemporaryDirectory(prefix="countersign-cloud-") as folder:
-        return run(cluster, options.account, [child.program(command[0]), *command[1:]], Path(folder), terminal, wait)
+        return run(
+            cluster,
+            options.account,
+            [child.program(command[0]), *command[1:]],
+            Path(folder),
+            terminal,
+            wait,
+        )
 
 
-def run(cluster: Cluster, name: str, command: Sequence[str], folder: Path, terminal: Terminal, wait: Callable[[str], int]) -> int:
+def run(
+    cluster: Cluster,
+    name: str,
+    command: Sequence[str],
+    folder: Path,
+    terminal: Terminal,
+    wait: Callable[[str], int],
+) -> int:
     """The exit status. `folder`: only this user can read it.
 
     Raises CountersignError, without having started the command.
@@ -90,7 +129,9 @@ def run(cluster: Cluster, name: str, command: Sequence[str], folder: Path, termi
 
     def start() -> int:
         if request and (status := wait(request)):
-            terminal.say("The command was not started. Tell the person you work for, and do not try another way.")
+            terminal.say(
+                "The command was not started. Tell the person you work for, and do not try another way."
+            )
             return status
         if request:
             tokens.signed()
@@ -129,7 +170,9 @@ def _entries(cluster: Cluster, name: str) -> list[CloudAccount]:
             f"The platform team registers one with: {program()} add cloud-account"
         )
     if len(names := sorted(set(map(str, found)))) > 1:
-        raise CountersignError(f"Several cloud accounts have this name. Write one of: {listed(names, 10)}")
+        raise CountersignError(
+            f"Several cloud accounts have this name. Write one of: {listed(names, 10)}"
+        )
     return [each for each in found if not each.unsigned] or found
 
 
@@ -150,8 +193,16 @@ class Tokens:
     terminal: Terminal
 
     def prepare(self, annotations: dict[str, str]) -> None:
-        spec = {"audiences": [self.account.audience], "expirationSeconds": int(TOKEN.total_seconds())}
-        asked = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "metadata": {"annotations": annotations}, "spec": spec}
+        spec = {
+            "audiences": [self.account.audience],
+            "expirationSeconds": int(TOKEN.total_seconds()),
+        }
+        asked = {
+            "apiVersion": "authentication.k8s.io/v1",
+            "kind": "TokenRequest",
+            "metadata": {"annotations": annotations},
+            "spec": spec,
+        }
         (self.folder / "request.json").write_text(json.dumps(asked), encoding="ascii")
 
     def first(self, digest: str) -> str:
@@ -164,14 +215,21 @@ class Tokens:
         except KubectlError as error:
             if error.not_permitted:
                 raise _not_permitted(str(self.account)) from None
-            named = (self.cluster.read("get", CHANGE_REQUESTS, name) for name in dict.fromkeys(_REQUEST.findall(error.answer)))
-            request = next((each for each in named if text(each, "spec", "change", "new") == digest), None)
+            named = (
+                self.cluster.read("get", CHANGE_REQUESTS, name)
+                for name in dict.fromkeys(_REQUEST.findall(error.answer))
+            )
+            request = next(
+                (each for each in named if text(each, "spec", "change", "new") == digest), None
+            )
             if request is None:
                 raise
         else:
             return ""
         name = text(request, "metadata", "name")
-        self.terminal.say(f"This login needs human signatures: {name}. Give this name to the person you work for. Reviewers read:")
+        self.terminal.say(
+            f"This login needs human signatures: {name}. Give this name to the person you work for. Reviewers read:"
+        )
         for line in items(request, "spec", "change", "lines"):
             self.terminal.say(f"  {line}")
         return name
@@ -196,9 +254,13 @@ class Tokens:
             self._fetch(cluster)
         except (KubectlError, OSError) as error:
             if isinstance(error, KubectlError) and error.forbidden:
-                self.terminal.say(f"{self.account} gets no more tokens. The command can go on until the cloud's session ends.")
+                self.terminal.say(
+                    f"{self.account} gets no more tokens. The command can go on until the cloud's session ends."
+                )
                 return math.inf
-            self.terminal.say(f"The token of {self.account} was not renewed, so this goes on trying: {error}")
+            self.terminal.say(
+                f"The token of {self.account} was not renewed, so this goes on trying: {error}"
+            )
             return _RETRY
         return _RENEW
 
@@ -207,21 +269,31 @@ class Tokens:
         try:
             token = json.loads(answer)["status"]["token"]
         except (ValueError, LookupError, TypeError):
-            raise KubectlError("The API server's answer has no token. Retry; if it persists, tell the platform team.") from None
+            raise KubectlError(
+                "The API server's answer has no token. Retry; if it persists, tell the platform team."
+            ) from None
         whole.touch(0o600)
         whole.write_text(token, encoding="ascii")
         whole.replace(self.folder / TOKEN_FILE)
 
     def _ask(self, cluster: Cluster, query: str = "") -> str:
         """`kubectl create token` cannot send an annotation."""
-        path = f"/api/v1/namespaces/{self.account.namespace}/serviceaccounts/{self.account.name}/token"
-        return cluster.text("create", f"--raw={self._prefix}{path}{query}", f"--filename={self.folder / 'request.json'}")
+        path = (
+            f"/api/v1/namespaces/{self.account.namespace}/serviceaccounts/{self.account.name}/token"
+        )
+        return cluster.text(
+            "create",
+            f"--raw={self._prefix}{path}{query}",
+            f"--filename={self.folder / 'request.json'}",
+        )
 
     @cached_property
     def _prefix(self) -> str:
         """`--raw` drops the path of the server's address, which proxies such as Rancher need."""
         try:
-            server = self.cluster.text("config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}")
+            server = self.cluster.text(
+                "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}"
+            )
         except KubectlError:  # a pod has no kubeconfig
             return ""
         return urlsplit(server).path.rstrip("/") if "://" in server else ""

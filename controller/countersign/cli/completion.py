@@ -29,10 +29,15 @@ def complete_words(words: Sequence[str], commands: Mapping[str, str]) -> int:
     """
     *before, begun = words or [""]
     if not before:
-        return _print((f"{name}\t{does}" for name, does in commands.items() if name.startswith(begun)), _NO_FILES)
+        return _print(
+            (f"{name}\t{does}" for name, does in commands.items() if name.startswith(begun)),
+            _NO_FILES,
+        )
     if before[-1] in _FILES:
         return _print((), _ALSO_FILES)
-    return _print((name for name in _names(words) if name.startswith(begun) and name not in before), _NO_FILES)
+    return _print(
+        (name for name in _names(words) if name.startswith(begun) and name not in before), _NO_FILES
+    )
 
 
 def _names(words: Sequence[str]) -> list[str]:

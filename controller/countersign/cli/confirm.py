@@ -8,7 +8,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, each_by_itself, find, username_of
+from countersign.cli.change_requests import (
+    CHANGE_REQUESTS,
+    REVIEWERS,
+    each_by_itself,
+    find,
+    username_of,
+)
 from countersign.cli.signing import check_own
 from countersign.cli.verdict import sign_all
 from countersign.kube.api import Clock
@@ -36,9 +42,13 @@ _POLL: Final = 1.0
 
 def confirm_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "confirm", "Let your own change through by touching your key. Then send the refused request again.", _CONFIRM_EXAMPLES
+        "confirm",
+        "Let your own change through by touching your key. Then send the refused request again.",
+        _CONFIRM_EXAMPLES,
     )
-    parser.add_argument("names", nargs="+", metavar="NAME", help="a change request, or a part of its name")
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+    )
     parser.add_argument("--key", type=Path, metavar="FILE", help="touch this SSH key")
     options = parser.parse_args(arguments)
     return confirm(kubectl_of(options), options.names, Terminal(), SystemClock(), options.key)
@@ -46,7 +56,9 @@ def confirm_command(arguments: Sequence[str]) -> int:
 
 def delete_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "delete", "Delete something as kubectl does, and confirm it by touching your key if that is needed.", _DELETE_EXAMPLES
+        "delete",
+        "Delete something as kubectl does, and confirm it by touching your key if that is needed.",
+        _DELETE_EXAMPLES,
     )
     parser.usage = f"{parser.prog} KIND NAME... [FLAGS]"
     parser.add_argument("what", nargs="*", metavar="ARGUMENT", help="as for kubectl delete")
@@ -66,7 +78,9 @@ def delete(cluster: Cluster, arguments: Sequence[str], terminal: Terminal, clock
             names = list(dict.fromkeys(_HELD.findall(error.answer)))
             if confirmed and _SOON in error.answer and clock.monotonic() < end:
                 if not is_told:
-                    terminal.say("Countersign first keeps the data, so that the deletion can be undone.")
+                    terminal.say(
+                        "Countersign first keeps the data, so that the deletion can be undone."
+                    )
                 is_told = True
                 time.sleep(_POLL)
                 continue
@@ -79,7 +93,13 @@ def delete(cluster: Cluster, arguments: Sequence[str], terminal: Terminal, clock
             return 0
 
 
-def confirm(cluster: Cluster, names: Sequence[str], terminal: Terminal, clock: Clock, key: Path | None = None) -> int:
+def confirm(
+    cluster: Cluster,
+    names: Sequence[str],
+    terminal: Terminal,
+    clock: Clock,
+    key: Path | None = None,
+) -> int:
     """By a key at this machine, else by a passkey on the page. Raises CountersignError."""
     reviewer, here = at_once(lambda: _me(cluster), own_keys)
     keys = items(reviewer, "spec", "confirmingKeys")
@@ -92,14 +112,17 @@ def confirm(cluster: Cluster, names: Sequence[str], terminal: Terminal, clock: C
     if (
         key is None
         and hosts
-        and not {each.data for each in here.keys if each.can_sign} & {data_of(text(each, "publicKey")) for each in keys}
+        and not {each.data for each in here.keys if each.can_sign}
+        & {data_of(text(each, "publicKey")) for each in keys}
     ):
         return _on_the_page(cluster, names, name_of(reviewer), next(iter(hosts)), terminal, clock)
     return sign_all(ReviewerVerdict.CONFIRM, names, cluster, terminal, clock.now(), key=key)
 
 
 def _me(cluster: Cluster) -> JsonObject:
-    username, reviewers = at_once(lambda: username_of(cluster), lambda: items(cluster.read("get", REVIEWERS), "items"))
+    username, reviewers = at_once(
+        lambda: username_of(cluster), lambda: items(cluster.read("get", REVIEWERS), "items")
+    )
     return reviewer_of(username, reviewers)
 
 
@@ -112,7 +135,9 @@ def _host(public_key: str) -> str:
         return ""
 
 
-def _on_the_page(cluster: Cluster, names: Sequence[str], me: str, host: str, terminal: Terminal, clock: Clock) -> int:
+def _on_the_page(
+    cluster: Cluster, names: Sequence[str], me: str, host: str, terminal: Terminal, clock: Clock
+) -> int:
     """Wait until the person has touched their passkey there.
 
     Returns 1 if they did not, or if one of the changes is not theirs to confirm.
@@ -140,5 +165,7 @@ def _on_the_page(cluster: Cluster, names: Sequence[str], me: str, host: str, ter
         time.sleep(_POLL)
     terminal.say("\n".join(filter(None, map(message_of, requests))))
     if Outcome.PENDING in outcomes:
-        terminal.say("Nothing was changed. You can still confirm it there, and then send the refused request again.")
+        terminal.say(
+            "Nothing was changed. You can still confirm it there, and then send the refused request again."
+        )
     return worst if outcomes <= {Outcome.APPROVED, Outcome.EXECUTED} else 1

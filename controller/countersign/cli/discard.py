@@ -30,18 +30,33 @@ _EXAMPLES: Final = """\
 
 
 def discard_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("discard", "Delete the kept data of a signed deletion now. Then nobody can undo the deletion.", _EXAMPLES)
+    parser = command_parser(
+        "discard",
+        "Delete the kept data of a signed deletion now. Then nobody can undo the deletion.",
+        _EXAMPLES,
+    )
     parser.add_argument("name", nargs="?", metavar="NAME", help="as `undo` or `changes` lists it")
-    parser.add_argument("--all", action="store_true", help="delete all kept data, before uninstalling")
+    parser.add_argument(
+        "--all", action="store_true", help="delete all kept data, before uninstalling"
+    )
     parser.add_argument("-y", "--yes", action="store_true", help="delete it without asking")
-    parser.add_argument("--secret", metavar="NAMESPACE/NAME", help="delete the old values of one Secret; this never needs a second human")
+    parser.add_argument(
+        "--secret",
+        metavar="NAMESPACE/NAME",
+        help="delete the old values of one Secret; this never needs a second human",
+    )
     options = parser.parse_args(arguments)
     if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
         parser.error("say what to delete: a NAME, --secret, or --all")
     cluster = kubectl_of(options)
-    with own_login(cluster, shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))])):
+    with own_login(
+        cluster,
+        shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))]),
+    ):
         if options.secret:
-            return discard_changes(cluster, Terminal(), options.secret, yes=options.yes, secret=True)
+            return discard_changes(
+                cluster, Terminal(), options.secret, yes=options.yes, secret=True
+            )
         return discard(cluster, Terminal(), options.name or "", yes=options.yes)
 
 
@@ -58,29 +73,53 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
     volumes = {
         volume: each
         for volume, each in marked_volumes(cluster).items()
-        if not name or any(f'"record":"{record.name}"' in text(each, "metadata", "annotations", ANNOTATION_KEPT) for record in chosen)
+        if not name
+        or any(
+            f'"record":"{record.name}"' in text(each, "metadata", "annotations", ANNOTATION_KEPT)
+            for record in chosen
+        )
     }
     if not volumes and not chosen:
         terminal.say("Nothing is kept.")
         return 0
-    released = [volume for volume, each in volumes.items() if text(each, "status", "phase") != "Bound"]
+    released = [
+        volume for volume, each in volumes.items() if text(each, "status", "phase") != "Bound"
+    ]
     in_use = [volume for volume in volumes if volume not in released]
-    own_policy = [each for record in chosen for each in items(record.told, "volumes") if text(each, "policy") == "Retain"]
+    own_policy = [
+        each
+        for record in chosen
+        for each in items(record.told, "volumes")
+        if text(each, "policy") == "Retain"
+    ]
     terminal.say(bold(f"Keep {chosen[0].words if name else 'all signed deletions'} no longer"))
     terminal.facts(
         [
-            ("Deleted for good", [red(_in_words(volumes[each])) for each in released] or ["no volumes"]),
+            (
+                "Deleted for good",
+                [red(_in_words(volumes[each])) for each in released] or ["no volumes"],
+            ),
             ("Stays in use", [_in_words(volumes[each]) for each in in_use]),
             ("Stays, as it was on Retain before", volume_lines(own_policy)),
         ]
     )
-    what, answer = (f"the name {chosen[0].called}", chosen[0].called) if name else ("how many volumes are deleted", str(len(released)))
-    if not yes and ask(terminal, f"Nobody can undo it then. To go on, type {what}: ", "--yes") != answer:
+    what, answer = (
+        (f"the name {chosen[0].called}", chosen[0].called)
+        if name
+        else ("how many volumes are deleted", str(len(released)))
+    )
+    if (
+        not yes
+        and ask(terminal, f"Nobody can undo it then. To go on, type {what}: ", "--yes") != answer
+    ):
         raise CountersignError("Nothing was changed.")
     for record in chosen:
         mark(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait(cluster, terminal, chosen, volumes)
-    terminal.say(green("Done."), f" Volumes deleted: {len(released)}. Still in use, with their old policy: {len(in_use)}.")
+    terminal.say(
+        green("Done."),
+        f" Volumes deleted: {len(released)}. Still in use, with their old policy: {len(in_use)}.",
+    )
     if in_use:
         terminal.say(
             "If somebody can still make a signed deletion of these volumes, Countersign keeps them again after a minute. "
@@ -89,20 +128,36 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
     return 0
 
 
-def discard_changes(cluster: Cluster, terminal: Terminal, name: str, *, yes: bool = False, secret: bool = False) -> int:
+def discard_changes(
+    cluster: Cluster, terminal: Terminal, name: str, *, yes: bool = False, secret: bool = False
+) -> int:
     """Delete one change, or all of one object.
 
     `secret`: only the old values of a Secret; `changes` still lists it. Raises CountersignError.
     """
     store = Store(cluster)
-    entries = [each for each in store.chosen(Choice(names=[name])) if not secret or each.place.kind == "secrets"]
+    entries = [
+        each
+        for each in store.chosen(Choice(names=[name]))
+        if not secret or each.place.kind == "secrets"
+    ]
     if not entries:
         raise CountersignError(f"No Secret {name!a} is kept.")
-    terminal.say(bold(f"Keep no longer: {', '.join(sorted({each.place.words for each in entries}))}. Changes: {len(entries)}"))
-    if not yes and ask(terminal, f"Nobody can undo them then. To go on, type {name}: ", "--yes") != name:
+    terminal.say(
+        bold(
+            f"Keep no longer: {', '.join(sorted({each.place.words for each in entries}))}. Changes: {len(entries)}"
+        )
+    )
+    if (
+        not yes
+        and ask(terminal, f"Nobody can undo them then. To go on, type {name}: ", "--yes") != name
+    ):
         raise CountersignError("Nothing was changed.")
     for entry in entries:
-        for resource in (*([] if secret else ["configmaps"]), *(["secrets"] if entry.sealed else [])):
+        for resource in (
+            *([] if secret else ["configmaps"]),
+            *(["secrets"] if entry.sealed else []),
+        ):
             try:
                 cluster.raw("delete", f"{store.root}/{resource}/{entry.name}")
             except KubectlError as error:
@@ -112,16 +167,27 @@ def discard_changes(cluster: Cluster, terminal: Terminal, name: str, *, yes: boo
     return 0
 
 
-def _wait(cluster: Cluster, terminal: Terminal, chosen: Sequence[Record], volumes: Mapping[str, JsonObject]) -> None:
+def _wait(
+    cluster: Cluster,
+    terminal: Terminal,
+    chosen: Sequence[Record],
+    volumes: Mapping[str, JsonObject],
+) -> None:
     """Wait until the operator has restored the old policies, and the storage drivers have deleted
     the disks. Raises CountersignError.
     """
     left: list[str] = []
 
     def done() -> bool:
-        left[:] = [text(each, "metadata", "name") for each in present(cluster, "persistentvolumes", volumes) if _waits(each)]
+        left[:] = [
+            text(each, "metadata", "name")
+            for each in present(cluster, "persistentvolumes", volumes)
+            if _waits(each)
+        ]
         names = [each.name for each in chosen]
-        return not left and not (names and present(cluster, "configmaps", names, chosen[0].own_namespace))
+        return not left and not (
+            names and present(cluster, "configmaps", names, chosen[0].own_namespace)
+        )
 
     try:
         until(terminal, done, "all of it is deleted", "")
@@ -133,7 +199,9 @@ def _wait(cluster: Cluster, terminal: Terminal, chosen: Sequence[Record], volume
 
 
 def _waits(volume: JsonObject) -> bool:
-    return text(volume, "metadata", "labels", LABEL_KEPT) == "true" or text(volume, "status", "phase") in ("Released", "Failed")
+    return text(volume, "metadata", "labels", LABEL_KEPT) == "true" or text(
+        volume, "status", "phase"
+    ) in ("Released", "Failed")
 
 
 def _in_words(volume: JsonObject) -> str:

@@ -26,7 +26,9 @@ _MAY_DELETE: Final = "system:masters"
 """RBAC lets this group do anything, so that the request gets as far as admission."""
 _REFUSED: Final = "Error from server"
 NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Only the namespaces of other environments are protected."
-CREATE_DEFAULT: Final = "run helm upgrade with --set default.registration=Closed, which creates it again"
+CREATE_DEFAULT: Final = (
+    "run helm upgrade with --set default.registration=Closed, which creates it again"
+)
 """Registration counts as closed while `default` is missing, so the webhook refuses one that would
 open it.
 """
@@ -60,13 +62,20 @@ class Attempt:
             return AttemptOutcome.UNANSWERED
         if HTTPStatus.OK <= self.status < HTTPStatus.MULTIPLE_CHOICES:
             return (
-                AttemptOutcome.RECORDED if any("would be refused" in warning for warning in self.warnings) else AttemptOutcome.LET_THROUGH
+                AttemptOutcome.RECORDED
+                if any("would be refused" in warning for warning in self.warnings)
+                else AttemptOutcome.LET_THROUGH
             )
-        if self.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) and "ValidatingAdmissionPolicy" not in self.message:
+        if (
+            self.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
+            and "ValidatingAdmissionPolicy" not in self.message
+        ):
             return AttemptOutcome.NOT_ALLOWED
         return AttemptOutcome.OTHER
 
-    def failure(self, agent: str, environment: ProtectedEnvironment, *, registered: bool, namespace: str) -> str:
+    def failure(
+        self, agent: str, environment: ProtectedEnvironment, *, registered: bool, namespace: str
+    ) -> str:
         """What is wrong, then where to look.
 
         `registered`: whether the webhook configuration exists. `namespace`: Countersign's own.
@@ -144,13 +153,24 @@ def choose(
     that it created itself.
     """
     # kubectl cannot impersonate extra values in all its versions.
-    users = [(identity.meta.name, user) for identity in identities for user in bearers(identity, Rbac({}, ()))[1:] if not user.extra]
+    users = [
+        (identity.meta.name, user)
+        for identity in identities
+        for user in bearers(identity, Rbac({}, ()))[1:]
+        if not user.extra
+    ]
     fit = [
         each
-        for each in sorted(namespaces, key=lambda each: (each.meta.name.startswith("kube-"), each.meta.name))
-        if not each.meta.deleting and each.meta.name not in {*_IMMORTAL, *avoid} and ANNOTATION_CREATED_BY not in each.annotations
+        for each in sorted(
+            namespaces, key=lambda each: (each.meta.name.startswith("kube-"), each.meta.name)
+        )
+        if not each.meta.deleting
+        and each.meta.name not in {*_IMMORTAL, *avoid}
+        and ANNOTATION_CREATED_BY not in each.annotations
     ]
-    for environment in sorted(environments, key=lambda each: (each.mode is Mode.AUDIT, each.meta.name)):
+    for environment in sorted(
+        environments, key=lambda each: (each.mode is Mode.AUDIT, each.meta.name)
+    ):
         for namespace in fit:
             if users and environment.covers(namespace.meta.name, namespace.labels):
                 return DryDeletion(*users[0], namespace.meta.name, environment)

@@ -23,7 +23,14 @@ from countersign.history.signed import Signed, signed_in
 from countersign.kube.document import JsonObject, items, mapping, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.resources.names import ANNOTATION_REVOKED, ANNOTATION_UNDO, ANNOTATION_UNUSED, GROUP, LABEL_KEPT, UNDONE
+from countersign.resources.names import (
+    ANNOTATION_REVOKED,
+    ANNOTATION_UNDO,
+    ANNOTATION_UNUSED,
+    GROUP,
+    LABEL_KEPT,
+    UNDONE,
+)
 from countersign.resources.quantity import bytes_in
 from countersign.reviewing.change_requests import in_one_unit, name_of, target_of
 from countersign.workstation.kubectl import NOT_INSTALLED, Cluster, KubectlError, at_once
@@ -108,18 +115,38 @@ class Record(NamedTuple):
 
         found, at = [], parse_time(text(self.told, "approved"))
         for each in parse(decompress(b64decode(self.packed))) if self.packed else ():
-            (group, _, version), kind = text(each, "apiVersion").rpartition("/"), text(each, "kind").lower()
+            (group, _, version), kind = (
+                text(each, "apiVersion").rpartition("/"),
+                text(each, "kind").lower(),
+            )
             is_target = not self.is_namespace and kind != "persistentvolumeclaim"
-            resource = text(self.target, "resource") if is_target else f"{kind}es" if kind.endswith("s") else f"{kind}s"
-            place = Place(group, version, resource, text(each, "metadata", "namespace"), name_of(each))
+            resource = (
+                text(self.target, "resource")
+                if is_target
+                else f"{kind}es"
+                if kind.endswith("s")
+                else f"{kind}s"
+            )
+            place = Place(
+                group, version, resource, text(each, "metadata", "namespace"), name_of(each)
+            )
             found.append(Change(Entry(self.name, at, at, DELETE, place), {"object": each}))
         return found
 
     def changes(self, store: Store) -> list[Change]:
         """All that went by this deletion. Raises KubectlError."""
-        signed, within = self.signed, self.called if self.is_namespace else text(self.target, "namespace")
+        signed, within = (
+            self.signed,
+            self.called if self.is_namespace else text(self.target, "namespace"),
+        )
         found = (
-            store.opened([each for each in store.entries(Choice(since=signed.since, namespace=within)) if signed.has(each)])
+            store.opened(
+                [
+                    each
+                    for each in store.entries(Choice(since=signed.since, namespace=within))
+                    if signed.has(each)
+                ]
+            )
             if signed
             else []
         )
@@ -140,8 +167,12 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
     except KubectlError as error:
         if not (error.forbidden or error.not_permitted):
             raise
-        if "denied request: Agents " in error.answer or username_of(cluster).startswith("system:serviceaccount:"):
-            raise CountersignError(f"Agents cannot do this. Ask the person you work for to run: {program()} {command}") from None
+        if "denied request: Agents " in error.answer or username_of(cluster).startswith(
+            "system:serviceaccount:"
+        ):
+            raise CountersignError(
+                f"Agents cannot do this. Ask the person you work for to run: {program()} {command}"
+            ) from None
         if error.not_permitted:
             raise CountersignError(
                 f"{error.answer.splitlines()[-1]}\nThis runs with your own login, which lacks that right. An administrator, or somebody with the ClusterRole countersign-undo, can run: {program()} {command}"
@@ -157,7 +188,12 @@ def records(cluster: Cluster) -> list[Record]:
     if not binding:
         raise CountersignError(NOT_INSTALLED)
     own_namespace = text(items(binding[0], "subjects")[0], "namespace")
-    found = items(cluster.read("get", "configmaps", f"--namespace={own_namespace}", f"--selector={LABEL_KEPT}=true"), "items")
+    found = items(
+        cluster.read(
+            "get", "configmaps", f"--namespace={own_namespace}", f"--selector={LABEL_KEPT}=true"
+        ),
+        "items",
+    )
     return sorted(
         (
             Record(
@@ -174,7 +210,9 @@ def records(cluster: Cluster) -> list[Record]:
     )
 
 
-def newest(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: str) -> Record | None:
+def newest(
+    cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: str
+) -> Record | None:
     """The record of the latest deletion of the object with this name.
 
     Raises CountersignError for a namespace that still has all.
@@ -192,7 +230,9 @@ def newest(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], name: s
         )
     if made[1:]:
         older = ", ".join(f"{each.name} ({text(each.told, 'approved')})" for each in made[1:])
-        terminal.say(f"{len(made)} deletions of {name} are kept. This is the newest. Use these names for the older ones: {older}\n")
+        terminal.say(
+            f"{len(made)} deletions of {name} are kept. This is the newest. Use these names for the older ones: {older}\n"
+        )
     return made[0]
 
 
@@ -204,20 +244,56 @@ def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
     """
     asked: dict[tuple[str, str], list[str]] = {}
     for each in kept:
-        asked.setdefault((each.resource, text(each.target, "namespace")), []).append(text(each.target, "name"))
-    found = at_once(*(partial(present, cluster, resource, names, place) for (resource, place), names in asked.items())) if asked else []
-    alive = {text(each, "metadata", "uid") for some in found for each in some if not is_ending(each)}
-    standing = [each for each in kept if text(each.target, "uid") in alive or ANNOTATION_UNUSED in each.annotations]
+        asked.setdefault((each.resource, text(each.target, "namespace")), []).append(
+            text(each.target, "name")
+        )
+    found = (
+        at_once(
+            *(
+                partial(present, cluster, resource, names, place)
+                for (resource, place), names in asked.items()
+            )
+        )
+        if asked
+        else []
+    )
+    alive = {
+        text(each, "metadata", "uid") for some in found for each in some if not is_ending(each)
+    }
+    standing = [
+        each
+        for each in kept
+        if text(each.target, "uid") in alive or ANNOTATION_UNUSED in each.annotations
+    ]
     names = [text(disk, "name") for each in standing for disk in items(each.told, "volumes")]
-    free = {name_of(disk) for disk in present(cluster, "persistentvolumes", names) if text(disk, "status", "phase") != "Bound"}
-    standing = [each for each in standing if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))]
-    return {each.name for each in standing if not (each.is_namespace and _was_emptied(cluster, each))}
+    free = {
+        name_of(disk)
+        for disk in present(cluster, "persistentvolumes", names)
+        if text(disk, "status", "phase") != "Bound"
+    }
+    standing = [
+        each
+        for each in standing
+        if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))
+    ]
+    return {
+        each.name for each in standing if not (each.is_namespace and _was_emptied(cluster, each))
+    }
 
 
 def _was_emptied(cluster: Cluster, record: Record) -> bool:
-    changes = [each for each in record.changes(Store(cluster)) if each.entry.place.kind not in ("namespaces", CLAIMS)]
+    changes = [
+        each
+        for each in record.changes(Store(cluster))
+        if each.entry.place.kind not in ("namespaces", CLAIMS)
+    ]
     steps = plan(changes, look(cluster, (each.entry.place for each in changes)))
-    gone = (Action.BRING_BACK, Action.CANNOT, Action.FINISH, *([Action.DIFFERS] if record.signed else []))
+    gone = (
+        Action.BRING_BACK,
+        Action.CANNOT,
+        Action.FINISH,
+        *([Action.DIFFERS] if record.signed else []),
+    )
     return any(each.action in gone for each in steps)
 
 
@@ -229,7 +305,10 @@ def volumes_of(cluster: Cluster, kept: Iterable[Record]) -> Mapping[str, JsonObj
 
 def has_released(record: Record, volumes: Mapping[str, JsonObject]) -> bool:
     """Whether one of its volumes has no claim."""
-    return any(text(volumes.get(text(each, "name")), "status", "phase") not in ("", "Bound") for each in items(record.told, "volumes"))
+    return any(
+        text(volumes.get(text(each, "name")), "status", "phase") not in ("", "Bound")
+        for each in items(record.told, "volumes")
+    )
 
 
 def revoke(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime) -> None:
@@ -242,16 +321,26 @@ def revoke(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: da
 
     def have_ended() -> bool:
         requests = present(cluster, f"changerequests.{GROUP}", (each.name for each in kept))
-        return all(any(text(each, "type") == UNDONE for each in items(request, "status", "conditions")) for request in requests)
+        return all(
+            any(text(each, "type") == UNDONE for each in items(request, "status", "conditions"))
+            for request in requests
+        )
 
-    until(terminal, have_ended, "the operator has ended the old signatures", "Check that it runs, and is as new as this plugin.")
+    until(
+        terminal,
+        have_ended,
+        "the operator has ended the old signatures",
+        "Check that it runs, and is as new as this plugin.",
+    )
 
 
 def is_ending(document: JsonObject) -> bool:
     return bool(text(document, "metadata", "deletionTimestamp"))
 
 
-def present(cluster: Cluster, resource: str, names: Iterable[str], namespace: str = "") -> Sequence[JsonObject]:
+def present(
+    cluster: Cluster, resource: str, names: Iterable[str], namespace: str = ""
+) -> Sequence[JsonObject]:
     """Those of these objects that exist. Raises KubectlError."""
     names = dict.fromkeys(names)
     if not names:  # kubectl would list them all
@@ -259,10 +348,16 @@ def present(cluster: Cluster, resource: str, names: Iterable[str], namespace: st
     place = [f"--namespace={namespace}"] if namespace else []
     try:
         if len(names) > _FEW:
-            return [each for each in items(cluster.read("get", resource, *place), "items") if name_of(each) in names]
+            return [
+                each
+                for each in items(cluster.read("get", resource, *place), "items")
+                if name_of(each) in names
+            ]
         answer = cluster.text("get", resource, *names, *place, "--ignore-not-found", "-o", "json")
     except KubectlError as error:
-        if "the server doesn't have a resource type" in error.answer or (error.forbidden and is_custom(resource.partition(".")[2])):
+        if "the server doesn't have a resource type" in error.answer or (
+            error.forbidden and is_custom(resource.partition(".")[2])
+        ):
             return ()
         raise
     found = parse(answer) if answer.strip() else {"items": []}
@@ -270,17 +365,34 @@ def present(cluster: Cluster, resource: str, names: Iterable[str], namespace: st
 
 
 def marked_volumes(cluster: Cluster) -> Mapping[str, JsonObject]:
-    return {name_of(each): each for each in items(cluster.read("get", "persistentvolumes", f"--selector={LABEL_KEPT}=true"), "items")}
+    return {
+        name_of(each): each
+        for each in items(
+            cluster.read("get", "persistentvolumes", f"--selector={LABEL_KEPT}=true"), "items"
+        )
+    }
 
 
-def mark(cluster: Cluster, record: Record, notes: Mapping[str, str | None], *, dry_run: bool = False) -> None:
+def mark(
+    cluster: Cluster, record: Record, notes: Mapping[str, str | None], *, dry_run: bool = False
+) -> None:
     """Write annotations on a record.
 
     A dry run checks early whether this person may do it. Raises KubectlError.
     """
     patch = json.dumps({"metadata": {"annotations": notes}})
-    document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": record.name, "namespace": record.own_namespace}}
-    cluster.write("patch", document, "--type=merge", f"--patch={patch}", *(["--dry-run=server"] if dry_run else []))
+    document = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": record.name, "namespace": record.own_namespace},
+    }
+    cluster.write(
+        "patch",
+        document,
+        "--type=merge",
+        f"--patch={patch}",
+        *(["--dry-run=server"] if dry_run else []),
+    )
 
 
 def until(terminal: Terminal, holds: Callable[[], bool], what: str, remedy: str) -> None:
@@ -307,7 +419,11 @@ def deleted(record: Record, volumes: Mapping[str, JsonObject], now: datetime) ->
     people approved it.
     """
     disks = (volumes.get(text(each, "name"), {}) for each in items(record.told, "volumes"))
-    times = [text(each, "status", "lastPhaseTransitionTime") for each in disks if text(each, "status", "phase") == "Released"]
+    times = [
+        text(each, "status", "lastPhaseTransitionTime")
+        for each in disks
+        if text(each, "status", "phase") == "Released"
+    ]
     return f"{in_one_unit(now - parse_time(max(times, default='') or text(record.told, 'approved')))} ago"
 
 
@@ -315,7 +431,11 @@ def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
     """How many, and how large together."""
     size = sum(bytes_in(text(each, "size")) for each in volumes) / 2**30
     count = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}"
-    return f"{count}, {f'{size:.4g}Gi' if size >= 1 else f'{size * 1024:.4g}Mi'}" if volumes else "no volumes"
+    return (
+        f"{count}, {f'{size:.4g}Gi' if size >= 1 else f'{size * 1024:.4g}Mi'}"
+        if volumes
+        else "no volumes"
+    )
 
 
 def volume_lines(volumes: Sequence[JsonObject]) -> list[str]:

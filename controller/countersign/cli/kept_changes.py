@@ -53,25 +53,44 @@ class Choice(NamedTuple):
 
     def calls(self, name: str, entry: Entry) -> bool:
         return (
-            name in (entry.name, entry.name.removeprefix("change-"), entry.place.called) or f"{self.namespace}/{name}" == entry.place.called
+            name in (entry.name, entry.name.removeprefix("change-"), entry.place.called)
+            or f"{self.namespace}/{name}" == entry.place.called
         )
 
 
 def add_choice(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--by", default="", metavar="AGENT", help="only the changes of this agent, or of this username")
-    parser.add_argument("--since", type=_time, metavar="TIME", help="only those of the last 2h, or since a time such as 2026-12-24T18:00")
-    parser.add_argument("-n", "--namespace", default="", type=_namespace, help="only those in this namespace")
+    parser.add_argument(
+        "--by",
+        default="",
+        metavar="AGENT",
+        help="only the changes of this agent, or of this username",
+    )
+    parser.add_argument(
+        "--since",
+        type=_time,
+        metavar="TIME",
+        help="only those of the last 2h, or since a time such as 2026-12-24T18:00",
+    )
+    parser.add_argument(
+        "-n", "--namespace", default="", type=_namespace, help="only those in this namespace"
+    )
 
 
 def _namespace(written: str) -> str:
     if not re.fullmatch(r"([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?", written.lower()):
-        raise argparse.ArgumentTypeError(f"{written!a} is no name of a namespace: give one name, such as shop")
+        raise argparse.ArgumentTypeError(
+            f"{written!a} is no name of a namespace: give one name, such as shop"
+        )
     return written.lower()
 
 
 def _time(written: str) -> datetime:
     try:
-        return datetime.fromisoformat(written.upper()).astimezone() if "-" in written[1:] else ago(written.lower())
+        return (
+            datetime.fromisoformat(written.upper()).astimezone()
+            if "-" in written[1:]
+            else ago(written.lower())
+        )
     except (ValueError, OverflowError, argparse.ArgumentTypeError):
         raise argparse.ArgumentTypeError(
             f"{written!a} is no duration and no time: write 2h, 7d or 2026-12-24T18:00 (your local time)"
@@ -88,7 +107,9 @@ class Store:
         self._cluster = cluster
         # Agents cannot write this binding, but they could create a namespace with any name.
         binding = get(cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}")
-        self.namespace = store_of(text(items(binding, "subjects")[0], "namespace")) if binding else ""
+        self.namespace = (
+            store_of(text(items(binding, "subjects")[0], "namespace")) if binding else ""
+        )
         self.is_on = text(binding, "metadata", "annotations", LABEL_HISTORY) == "on"
         self.root = f"/api/v1/namespaces/{self.namespace}"
         self._bodies: dict[str, str] = {}
@@ -96,9 +117,15 @@ class Store:
     def entries(self, choice: Choice) -> list[Entry]:
         selector = [f"{LABEL_HISTORY}={FORMAT}"]
         selector += [f"{LABEL_NAMESPACE}={choice.namespace}"] if choice.namespace else []
-        selector += [f"{LABEL_SECOND}>{max(int(choice.since.timestamp()) - 1, 0)}"] if choice.since else []
+        selector += (
+            [f"{LABEL_SECOND}>{max(int(choice.since.timestamp()) - 1, 0)}"] if choice.since else []
+        )
         found = []
-        for document in everything(self._cluster, f"{self.root}/configmaps", ",".join(selector)) if self.namespace else ():
+        for document in (
+            everything(self._cluster, f"{self.root}/configmaps", ",".join(selector))
+            if self.namespace
+            else ()
+        ):
             if (entry := parse_entry(document)) and choice.has(entry):
                 found.append(entry)
                 self._bodies[entry.name] = text(document, "binaryData", BODY)
@@ -113,26 +140,40 @@ class Store:
                     f"No data of {name!a} is kept. To list what can come back: {program()} undo, and {program()} changes"
                 )
         if not self.namespace:
-            raise CountersignError("This cluster keeps no changes: its Countersign is older than this plugin, or not installed.")
+            raise CountersignError(
+                "This cluster keeps no changes: its Countersign is older than this plugin, or not installed."
+            )
         return found
 
     def opened(self, entries: Sequence[Entry]) -> list[Change]:
         """The entries with their bodies. One without a body says why in `lost`."""
-        sealed, why = [each.name for each in entries if each.sealed], "its old contents were discarded"
+        sealed, why = (
+            [each.name for each in entries if each.sealed],
+            "its old contents were discarded",
+        )
         try:
             for start in range(0, len(sealed), _NAMES):
-                for each in everything(self._cluster, f"{self.root}/secrets", f"{HEAD} in ({','.join(sealed[start : start + _NAMES])})"):
+                for each in everything(
+                    self._cluster,
+                    f"{self.root}/secrets",
+                    f"{HEAD} in ({','.join(sealed[start : start + _NAMES])})",
+                ):
                     self._bodies[text(each, "metadata", "name")] = text(each, "data", BODY)
         except KubectlError as error:
             if not error.forbidden:
                 raise
             why = f"you may not read the Secrets in {self.namespace}"
         bodies = ((each, unpack(self._bodies[each.name])) for each in entries)
-        return [Change(each, body) if body else Change(each._replace(lost=each.lost or why), {}) for each, body in bodies]
+        return [
+            Change(each, body) if body else Change(each._replace(lost=each.lost or why), {})
+            for each, body in bodies
+        ]
 
     def reach(self) -> JsonObject:
         """See REACH."""
-        found: JsonObject = parse(text(get(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH) or "{}")
+        found: JsonObject = parse(
+            text(get(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH) or "{}"
+        )
         return found
 
 
@@ -151,8 +192,14 @@ def everything(cluster: Cluster, collection: str, selector: str = "") -> Iterato
     """Raises KubectlError."""
     following = ""
     while True:
-        page = get(cluster, f"{collection}?{urlencode({'labelSelector': selector, 'limit': _PAGE, 'continue': following})}")
-        head = {"apiVersion": text(page, "apiVersion"), "kind": text(page, "kind").removesuffix("List")}
+        page = get(
+            cluster,
+            f"{collection}?{urlencode({'labelSelector': selector, 'limit': _PAGE, 'continue': following})}",
+        )
+        head = {
+            "apiVersion": text(page, "apiVersion"),
+            "kind": text(page, "kind").removesuffix("List"),
+        }
         yield from ({**head, **each} for each in items(page, "items"))
         if not (following := text(page, "metadata", "continue")):
             return
@@ -165,13 +212,24 @@ def look(cluster: Cluster, places: Iterable[Place]) -> Mapping[Place, JsonObject
     """
     kinds: dict[Place, dict[str, set[Place]]] = {}
     for place in places:
-        kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(place.namespace, set()).add(place)
+        kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(
+            place.namespace, set()
+        ).add(place)
 
     def read(within: Place, wanted: set[Place]) -> Mapping[Place, JsonObject | None]:
         found: dict[Place, JsonObject | None] = {each: {} for each in wanted}
         try:
-            for each in [get(cluster, min(wanted).path)] if len(wanted) == 1 else everything(cluster, within.collection):
-                if (place := within._replace(namespace=text(each, "metadata", "namespace"), name=text(each, "metadata", "name"))) in wanted:
+            for each in (
+                [get(cluster, min(wanted).path)]
+                if len(wanted) == 1
+                else everything(cluster, within.collection)
+            ):
+                if (
+                    place := within._replace(
+                        namespace=text(each, "metadata", "namespace"),
+                        name=text(each, "metadata", "name"),
+                    )
+                ) in wanted:
                     found[place] = each
         except KubectlError as error:
             if not error.forbidden:
@@ -182,6 +240,12 @@ def look(cluster: Cluster, places: Iterable[Place]) -> Mapping[Place, JsonObject
     calls = [
         partial(read, kind._replace(namespace=namespace), wanted)
         for kind, by_namespace in kinds.items()
-        for namespace, wanted in (by_namespace if len(by_namespace) <= _FEW else {"": set[Place]().union(*by_namespace.values())}).items()
+        for namespace, wanted in (
+            by_namespace
+            if len(by_namespace) <= _FEW
+            else {"": set[Place]().union(*by_namespace.values())}
+        ).items()
     ]
-    return {place: each for some in (at_once(*calls) if calls else ()) for place, each in some.items()}
+    return {
+        place: each for some in (at_once(*calls) if calls else ()) for place, each in some.items()
+    }

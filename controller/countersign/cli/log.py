@@ -37,13 +37,24 @@ def log_command(arguments: Sequence[str]) -> int:
         case ["verify", *rest]:
             return verify_command(rest)
         case _:
-            return say(2, f"Say what to do with the log: {program()} log show [FILE], or {program()} log verify [FILE]")
+            return say(
+                2,
+                f"Say what to do with the log: {program()} log show [FILE], or {program()} log verify [FILE]",
+            )
 
 
 def show_command(arguments: Sequence[str]) -> int:
     """Exit status 2: there is no record in it."""
-    parser = _parser("show", "Show the webhook's decision log, one decision a line. Times are in UTC.")
-    parser.add_argument("--since", type=ago, default=EVER, metavar="TIME", help="leave out what is older, such as 90m, 24h or 7d")
+    parser = _parser(
+        "show", "Show the webhook's decision log, one decision a line. Times are in UTC."
+    )
+    parser.add_argument(
+        "--since",
+        type=ago,
+        default=EVER,
+        metavar="TIME",
+        help="leave out what is older, such as 90m, 24h or 7d",
+    )
     options = parser.parse_args(arguments)
     terminal = Terminal()
 
@@ -59,7 +70,10 @@ def show_command(arguments: Sequence[str]) -> int:
 
 
 def say_torn(lines: int) -> None:
-    say(0, f"Left out: {_count(lines, 'line')} that cannot be read. For details: {program()} log verify")
+    say(
+        0,
+        f"Left out: {_count(lines, 'line')} that cannot be read. For details: {program()} log verify",
+    )
 
 
 def _parser(name: str, description: str) -> argparse.ArgumentParser:
@@ -90,23 +104,42 @@ def verify_command(arguments: Sequence[str]) -> int:
         help="also find what was cut off from an end: a file with the API server's audit log, or from "
         "`kubectl get changerequests -o json` (write it before you fetch the log); or the word `cluster`, to ask it for them now",
     )
-    parser.add_argument("--replicas", metavar="PREFIX", help="has no effect: witnesses say themselves which replica they are about")
+    parser.add_argument(
+        "--replicas",
+        metavar="PREFIX",
+        help="has no effect: witnesses say themselves which replica they are about",
+    )
     options = parser.parse_args(arguments)
     try:
         if options.against == "cluster":
-            witnesses = list(witnesses_in(Kubectl().text("get", f"changerequests.{GROUP}", "-o", "json").splitlines()))
+            witnesses = list(
+                witnesses_in(
+                    Kubectl().text("get", f"changerequests.{GROUP}", "-o", "json").splitlines()
+                )
+            )
         else:
-            witnesses = read_log(options.against, lambda lines: list(witnesses_in(lines)), iter) if options.against else []
+            witnesses = (
+                read_log(options.against, lambda lines: list(witnesses_in(lines)), iter)
+                if options.against
+                else []
+            )
         result = read_log(options.file, verify)
     except CountersignError as error:
         return say(2, str(error))
     if options.against and not witnesses:
-        return say(2, f"{options.against} names no record of a decision log. Give change requests, or the API server's audit log, in JSON.")
+        return say(
+            2,
+            f"{options.against} names no record of a decision log. Give change requests, or the API server's audit log, in JSON.",
+        )
     return _report(result, witnesses, whole=not options.rotated)
 
 
 def read_log(
-    file: str, read: Callable[[Iterable[str]], T], entries: Callable[[TextIOWrapper], Iterator[str]] = entries_of, *, quiet: bool = False
+    file: str,
+    read: Callable[[Iterable[str]], T],
+    entries: Callable[[TextIOWrapper], Iterator[str]] = entries_of,
+    *,
+    quiet: bool = False,
 ) -> T:
     """The result of `read` for the entries of a file, or of standard input (-).
 
@@ -115,7 +148,9 @@ def read_log(
     Raises CountersignError if it cannot be read.
     """
     if file == "-" and sys.stdin.isatty():
-        raise CountersignError("Name a file, or pipe the log into this command: kubectl logs ... | countersign log ...")
+        raise CountersignError(
+            "Name a file, or pipe the log into this command: kubectl logs ... | countersign log ..."
+        )
     try:
         stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # closed below
     except OSError as error:
@@ -125,7 +160,9 @@ def read_log(
         try:
             return read(found if quiet or not sys.stderr.isatty() else _watched(found, stream))
         except NoRecordError as error:
-            raise NoRecordError(f"There is no decision record in {'the input' if file == '-' else file}. {error}") from None
+            raise NoRecordError(
+                f"There is no decision record in {'the input' if file == '-' else file}. {error}"
+            ) from None
 
 
 def _readable(entries: Iterator[str], file: str) -> Iterator[str]:
@@ -142,7 +179,9 @@ def _watched(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
     is_shown = False
     for number, entry in enumerate(entries):
         if number % 1024 == 0 and time.monotonic() > due:
-            sys.stderr.write(f"\r{stream.tell() * 100 // size} % read" if size else f"\r{number} lines read")
+            sys.stderr.write(
+                f"\r{stream.tell() * 100 // size} % read" if size else f"\r{number} lines read"
+            )
             sys.stderr.flush()
             due, is_shown = time.monotonic() + _SOON / 4, True
         yield entry
@@ -153,10 +192,16 @@ def _watched(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
 def _report(result: Verification, witnesses: Sequence[Witness], *, whole: bool) -> int:
     if result.faults:
         _list([fault for _, fault in sorted(result.faults.items())])
-        return say(1, f"This log is not as it was written: {_count(len(result.faults), 'fault')} in {_count(result.records, 'record')}.")
+        return say(
+            1,
+            f"This log is not as it was written: {_count(len(result.faults), 'fault')} in {_count(result.records, 'record')}.",
+        )
     if contradicted := list(lost(witnesses, result.chains, whole=whole)):
         _list(contradicted)
-        return say(1, f"{len(contradicted)} of {len(witnesses)} witnesses name a record that is not in the log.")
+        return say(
+            1,
+            f"{len(contradicted)} of {len(witnesses)} witnesses name a record that is not in the log.",
+        )
     terminal = Terminal()
     rotated = any(chain.first for chain in result.chains.values())
     terminal.say(
@@ -164,18 +209,28 @@ def _report(result: Verification, witnesses: Sequence[Witness], *, whole: bool) 
         f"{' since the oldest' if rotated else ''}."
     )
     for name, chain in result.chains.items():
-        older = f", and begins with record {chain.first}: older ones are not in this log" if chain.first else ""
+        older = (
+            f", and begins with record {chain.first}: older ones are not in this log"
+            if chain.first
+            else ""
+        )
         terminal.say(f"  {name} ends with record {chain.last}{older}.")
     if result.repeated:
         terminal.say(f"{_count(result.repeated, 'record')} stand there more than once, unchanged.")
     if result.added:
-        terminal.say(f"No hash covers what collectors add to records: {', '.join(sorted(result.added))}.")
+        terminal.say(
+            f"No hash covers what collectors add to records: {', '.join(sorted(result.added))}."
+        )
     if witnesses:
         here = sum(_has(result.chains.get(witness.chain), witness) for witness in witnesses)
         older = "" if here == len(witnesses) else ", the others older ones"
-        terminal.say(f"{here} of {len(witnesses)} witnesses name a record of this log{older}: nothing that they saw was cut off.")
+        terminal.say(
+            f"{here} of {len(witnesses)} witnesses name a record of this log{older}: nothing that they saw was cut off."
+        )
     else:
-        terminal.say("Records cut off from the end of a process show only against witnesses (--against).")
+        terminal.say(
+            "Records cut off from the end of a process show only against witnesses (--against)."
+        )
     return 0
 
 
@@ -184,7 +239,11 @@ def _has(chain: Chain | None, witness: Witness) -> bool:
 
 
 def _count(number: int, word: str) -> str:
-    return f"{number} {word}" if number == 1 else f"{number} {word}{'es' if word.endswith('s') else 's'}"
+    return (
+        f"{number} {word}"
+        if number == 1
+        else f"{number} {word}{'es' if word.endswith('s') else 's'}"
+    )
 
 
 def _list(sentences: Sequence[str]) -> None:

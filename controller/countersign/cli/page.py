@@ -25,12 +25,25 @@ _EXAMPLES: Final = """\
 
 def page_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "page", "Look at what waits and what happened, in your browser. Reviewers sign at the page's own address.", _EXAMPLES
+        "page",
+        "Look at what waits and what happened, in your browser. Reviewers sign at the page's own address.",
+        _EXAMPLES,
     )
-    parser.add_argument("--port", type=int, default=0, metavar="NUMBER", help="the port on this machine (any free one)")
+    parser.add_argument(
+        "--port",
+        type=int,
+        default=0,
+        metavar="NUMBER",
+        help="the port on this machine (any free one)",
+    )
     options = parser.parse_args(arguments)
     kubectl, terminal = kubectl_of(options), Terminal()
-    found = items(kubectl.read("get", "deployments.apps", "--all-namespaces", f"--field-selector=metadata.name={_NAME}"), "items")
+    found = items(
+        kubectl.read(
+            "get", "deployments.apps", "--all-namespaces", f"--field-selector=metadata.name={_NAME}"
+        ),
+        "items",
+    )
     if not found:
         raise CountersignError(
             f"This cluster has no page. To run one, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
@@ -38,13 +51,22 @@ def page_command(arguments: Sequence[str]) -> int:
         )
     namespace = text(found[0], "metadata", "namespace")
     child.end_in_order()
-    forward = ("port-forward", f"--namespace={namespace}", f"deployment/{_NAME}", f"{options.port or ''}:{_PORT}")
-    with subprocess.Popen(kubectl.command(*forward), stdout=subprocess.PIPE, text=True) as forwarding:  # noqa: S603  # kubectl
+    forward = (
+        "port-forward",
+        f"--namespace={namespace}",
+        f"deployment/{_NAME}",
+        f"{options.port or ''}:{_PORT}",
+    )
+    with subprocess.Popen(  # noqa: S603  # kubectl
+        kubectl.command(*forward), stdout=subprocess.PIPE, text=True
+    ) as forwarding:
         assert forwarding.stdout is not None
         try:
             for line in forwarding.stdout:
                 if port := re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", line):
-                    terminal.say(f"Open http://localhost:{port[1]} in your browser. Ctrl-C ends it.")
+                    terminal.say(
+                        f"Open http://localhost:{port[1]} in your browser. Ctrl-C ends it."
+                    )
             return forwarding.wait()
         except KeyboardInterrupt:
             return 0

@@ -52,8 +52,15 @@ _EXAMPLES: Final = """\
 def list_command(arguments: Sequence[str]) -> int:
     parser = command_parser("", "List the change requests that wait for signatures.", _EXAMPLES)
     how = parser.add_mutually_exclusive_group()
-    how.add_argument("-w", "--watch", action="store_true", help="keep the list up to date until Ctrl-C")
-    how.add_argument("-o", "--output", choices=("json", "yaml", "name"), help="print the change requests as kubectl does")
+    how.add_argument(
+        "-w", "--watch", action="store_true", help="keep the list up to date until Ctrl-C"
+    )
+    how.add_argument(
+        "-o",
+        "--output",
+        choices=("json", "yaml", "name"),
+        help="print the change requests as kubectl does",
+    )
     options = parser.parse_args(arguments)
     cluster, terminal, clock = kubectl_of(options), Terminal(), SystemClock()
     if options.output:
@@ -96,7 +103,9 @@ def _me(cluster: Cluster) -> str:
     Reviewers.
     """
     try:
-        username, reviewers = at_once(lambda: username_of(cluster), lambda: cluster.read("get", REVIEWERS))
+        username, reviewers = at_once(
+            lambda: username_of(cluster), lambda: cluster.read("get", REVIEWERS)
+        )
     except KubectlError as error:
         if error.forbidden:
             return ""
@@ -104,7 +113,13 @@ def _me(cluster: Cluster) -> str:
     return name_of(reviewer_of(username, items(reviewers, "items")))
 
 
-def show_pending(pending: Sequence[JsonObject], me: str, terminal: Terminal, now: datetime, flags: Sequence[str] = ()) -> None:
+def show_pending(
+    pending: Sequence[JsonObject],
+    me: str,
+    terminal: Terminal,
+    now: datetime,
+    flags: Sequence[str] = (),
+) -> None:
     """`me`: the name of the Reviewer who looks, or "". `flags`: kubectl's own, which the commands
     to copy need as well.
     """
@@ -113,23 +128,35 @@ def show_pending(pending: Sequence[JsonObject], me: str, terminal: Terminal, now
     others: list[JsonObject] = []
     for request in gravest_first(pending, now):
         if request not in own:
-            (mine if can_sign(me, request) and me not in signers_of(request) else others).append(request)
+            (mine if can_sign(me, request) and me not in signers_of(request) else others).append(
+                request
+            )
     if own:
         terminal.say(bold(f"Asked with your login, {me}, and waiting for your touch:"))
         _table(own, terminal, now)
-        terminal.say(f"\nIf you asked for this, read it and touch your key: {approving(own, 'confirm', flags)}")
+        terminal.say(
+            f"\nIf you asked for this, read it and touch your key: {approving(own, 'confirm', flags)}"
+        )
     if mine:
         terminal.say(bold("\n" * bool(own) + f"Waiting for you, {me}:"))
-        pieces = sorted(together(mine), key=lambda piece: min(rank(request, now) for request in piece))
+        pieces = sorted(
+            together(mine), key=lambda piece: min(rank(request, now) for request in piece)
+        )
         for piece in pieces:
             _table(piece, terminal, now)
-            terminal.say(f"\nRead these {len(piece)}, and sign once for all: {approving(piece, flags=flags)}\n")
+            terminal.say(
+                f"\nRead these {len(piece)}, and sign once for all: {approving(piece, flags=flags)}\n"
+            )
         told = {name_of(request) for piece in pieces for request in piece}
         if rest := [request for request in mine if name_of(request) not in told]:
             _table(rest, terminal, now)
             terminal.say(f"\nRead and sign it: {approving(rest[:1], flags=flags)}")
     if others:
-        terminal.say(bold("\nWaiting for others:" if mine or own else "Waiting for signatures, not for yours:"))
+        terminal.say(
+            bold(
+                "\nWaiting for others:" if mine or own else "Waiting for signatures, not for yours:"
+            )
+        )
         _table(others, terminal, now)
     if not pending:
         terminal.say("Nothing waits for signatures.")

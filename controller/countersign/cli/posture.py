@@ -47,10 +47,24 @@ def posture_command(arguments: Sequence[str]) -> int:
     """Exit status 0: every agent is held. 1: at least one has a direct bypass. 2: that could not be
     found out.
     """
-    parser = command_parser("posture", "Tell which bypasses of Countersign the agents' roles and bindings leave open.", _EXAMPLES)
-    parser.add_argument("file", nargs="?", metavar="FILE", help="read this file instead of the cluster; - is standard input")
+    parser = command_parser(
+        "posture",
+        "Tell which bypasses of Countersign the agents' roles and bindings leave open.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "file",
+        nargs="?",
+        metavar="FILE",
+        help="read this file instead of the cluster; - is standard input",
+    )
     parser.add_argument("--agent", metavar="NAME", help="only this AgentIdentity")
-    parser.add_argument("--output", choices=["markdown", "json"], default="markdown", help="for people, or for scripts")
+    parser.add_argument(
+        "--output",
+        choices=["markdown", "json"],
+        default="markdown",
+        help="for people, or for scripts",
+    )
     options = parser.parse_args(arguments)
     try:
         if options.file:
@@ -63,12 +77,16 @@ def posture_command(arguments: Sequence[str]) -> int:
         return _unusable(str(error))
     if options.agent:
         if options.agent not in postures:
-            return _unusable(f"There is no AgentIdentity {options.agent!a}. `kubectl get agentidentities` lists them.")
+            return _unusable(
+                f"There is no AgentIdentity {options.agent!a}. `kubectl get agentidentities` lists them."
+            )
         postures = {options.agent: postures[options.agent]}
     held = all(posture.held for posture in postures.values())
     if options.output == "json":
         agents = [_as_json(name, posture) for name, posture in postures.items()]
-        sys.stdout.write(json.dumps({"held": held, "authorizersAsked": False, "agents": agents}, indent=2) + "\n")
+        sys.stdout.write(
+            json.dumps({"held": held, "authorizersAsked": False, "agents": agents}, indent=2) + "\n"
+        )
     else:
         Terminal().say(_as_markdown(postures).removesuffix("\n"))
     return 0 if held else _NOT_HELD
@@ -83,32 +101,58 @@ def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mappi
     for each in items(listed, "items"):
         found.setdefault(text(each, "kind"), []).append(each)
     if missing := [kind for kind in needed if kind not in found]:
-        raise ValueError(f"It lists no {' and no '.join(missing)}. Write it with: kubectl get {_KINDS} --all-namespaces -o json")
+        raise ValueError(
+            f"It lists no {' and no '.join(missing)}. Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+        )
 
     def named(kind: str) -> set[str]:
         return {text(each, "metadata", "name") for each in found.get(kind, ())}
 
-    identities = sorted(map(parse_agent_identity, found.get(_AGENT, ())), key=lambda identity: identity.meta.name)
-    bindings = [parse_binding(each) for kind in ("ClusterRoleBinding", "RoleBinding") for each in found.get(kind, ())]
+    identities = sorted(
+        map(parse_agent_identity, found.get(_AGENT, ())), key=lambda identity: identity.meta.name
+    )
+    bindings = [
+        parse_binding(each)
+        for kind in ("ClusterRoleBinding", "RoleBinding")
+        for each in found.get(kind, ())
+    ]
     namespaces = [
-        user.split(":")[2] for binding in bindings if binding.name == _OPERATOR and not binding.namespace for user in binding.users
+        user.split(":")[2]
+        for binding in bindings
+        if binding.name == _OPERATOR and not binding.namespace
+        for user in binding.users
     ]
     terms = PostureTerms(
         our_namespace=namespaces[0] if namespaces else "countersign",
-        profile=Profile.HARDENED if HARDENED in named("ValidatingAdmissionPolicyBinding") else Profile.STANDARD,
-        enforced=any(text(each, "spec", "mode") != "Audit" for each in found.get("ProtectedEnvironment", ())),
-        jailed=frozenset(identity.meta.name for identity in identities if JAIL in named("FlowSchema") and is_jailed(identity)),
+        profile=Profile.HARDENED
+        if HARDENED in named("ValidatingAdmissionPolicyBinding")
+        else Profile.STANDARD,
+        enforced=any(
+            text(each, "spec", "mode") != "Audit" for each in found.get("ProtectedEnvironment", ())
+        ),
+        jailed=frozenset(
+            identity.meta.name
+            for identity in identities
+            if JAIL in named("FlowSchema") and is_jailed(identity)
+        ),
     )
-    rbac = Rbac(dict(parse_role(each) for kind in ("ClusterRole", "Role") for each in found.get(kind, ())), bindings)
+    rbac = Rbac(
+        dict(parse_role(each) for kind in ("ClusterRole", "Role") for each in found.get(kind, ())),
+        bindings,
+    )
     return {identity.meta.name: assess(identity, rbac, terms) for identity in identities}
 
 
 def _stored(file: str) -> JsonObject:
     """Raises OSError, and ValueError for what is no JSON."""
     try:
-        document: JsonObject = parse(sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes())
+        document: JsonObject = parse(
+            sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+        )
     except ValueError as error:
-        raise ValueError(f"{file} is not JSON ({error}). Write it with: kubectl get {_KINDS} --all-namespaces -o json") from None
+        raise ValueError(
+            f"{file} is not JSON ({error}). Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+        ) from None
     return document
 
 

@@ -37,7 +37,9 @@ def page_command(arguments: Sequence[str]) -> int:
     if settings is None:
         return _UNUSABLE
     if not settings.page_host:
-        sys.stderr.write("COUNTERSIGN_PAGE_HOST is not set: give the host name at which people open the page.\n")
+        sys.stderr.write(
+            "COUNTERSIGN_PAGE_HOST is not set: give the host name at which people open the page.\n"
+        )
         return _UNUSABLE
     from countersign.processes.page import run_page  # noqa: PLC0415  # as above
 
@@ -56,5 +58,9 @@ def _settings(name: str, arguments: Sequence[str], *, listen: str) -> Settings |
     except SettingsError as error:
         sys.stderr.write(f"{error}\n")
         return None
-    logging.basicConfig(stream=sys.stderr, level=settings.log_level.upper(), format="%(asctime)s %(levelname)-7s %(name)s: %(message)s")
+    logging.basicConfig(
+        stream=sys.stderr,
+        level=settings.log_level.upper(),
+        format="%(asctime)s %(levelname)-7s %(name)s: %(message)s",
+    )
     return settings

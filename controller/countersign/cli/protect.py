@@ -27,7 +27,9 @@ _TAKEN: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
 it.
 """
 
-_PRODUCTION: Final = re.compile(r"(?<![a-z])(?<!non[-_.])(?<!pre[-_.])(prod|production|prd)(?![a-z])", re.IGNORECASE)
+_PRODUCTION: Final = re.compile(
+    r"(?<![a-z])(?<!non[-_.])(?<!pre[-_.])(prod|production|prd)(?![a-z])", re.IGNORECASE
+)
 """Matches a name or label of a namespace that looks like production."""
 
 _EXAMPLES: Final = """\
@@ -40,31 +42,81 @@ _EXAMPLES: Final = """\
 
 
 def protect_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("protect", "Say how many people must sign before somebody deletes a namespace, or something in it.", _EXAMPLES)
-    parser.add_argument("namespace", metavar="NAMESPACE", type=namespace_name, help="with --selector: a name for the environment")
-    parser.add_argument(
-        "-l", "--selector", type=labels_in, metavar="LABEL=VALUE", help="protect all namespaces with this label, also later ones"
+    parser = command_parser(
+        "protect",
+        "Say how many people must sign before somebody deletes a namespace, or something in it.",
+        _EXAMPLES,
     )
     parser.add_argument(
-        "--required", type=int, metavar="NUMBER", help=f"how many people must sign (at first: {_REQUIRED}, or 1 with --people-confirm)"
+        "namespace",
+        metavar="NAMESPACE",
+        type=namespace_name,
+        help="with --selector: a name for the environment",
     )
-    parser.add_argument("--team", action="append", default=[], metavar="NAME", help="only members of this team count (repeatable)")
+    parser.add_argument(
+        "-l",
+        "--selector",
+        type=labels_in,
+        metavar="LABEL=VALUE",
+        help="protect all namespaces with this label, also later ones",
+    )
+    parser.add_argument(
+        "--required",
+        type=int,
+        metavar="NUMBER",
+        help=f"how many people must sign (at first: {_REQUIRED}, or 1 with --people-confirm)",
+    )
+    parser.add_argument(
+        "--team",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="only members of this team count (repeatable)",
+    )
     levels = [level.value for level in ProtectFrom]
-    parser.add_argument("--from", dest="protect_from", choices=levels, help=f"who needs signatures (at first: {levels[0]})")
-    parser.add_argument("--people-confirm", action="store_true", help="people need no signatures, but touch a key for their own changes")
+    parser.add_argument(
+        "--from",
+        dest="protect_from",
+        choices=levels,
+        help=f"who needs signatures (at first: {levels[0]})",
+    )
+    parser.add_argument(
+        "--people-confirm",
+        action="store_true",
+        help="people need no signatures, but touch a key for their own changes",
+    )
     add_flags(parser)
     options = parser.parse_args(arguments)
     if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
-        parser.error("--people-confirm is for --from People or Everyone: with Agents, people are not held back")
+        parser.error(
+            "--people-confirm is for --from People or Everyone: with Agents, people are not held back"
+        )
     name, labels = options.namespace, options.selector
     if is_dry_run(options):
         return submit(
             options,
-            [environment(name, options.required, options.team, options.protect_from, labels=labels, confirm=options.people_confirm)],
+            [
+                environment(
+                    name,
+                    options.required,
+                    options.team,
+                    options.protect_from,
+                    labels=labels,
+                    confirm=options.people_confirm,
+                )
+            ],
         )
     cluster = kubectl_of(options)
     old = live(cluster, name, labels)
-    document = environment(name, options.required, options.team, options.protect_from, old, labels, confirm=options.people_confirm)
+    document = environment(
+        name,
+        options.required,
+        options.team,
+        options.protect_from,
+        old,
+        labels,
+        confirm=options.people_confirm,
+    )
     check(cluster, document)
     if labels:
         for line in coverage(cluster, document, labels):
@@ -74,7 +126,9 @@ def protect_command(arguments: Sequence[str]) -> int:
 
 def labels_in(selector: str) -> Mapping[str, str]:
     """From LABEL=VALUE[,LABEL=VALUE], as kubectl reads it. Raises CountersignError."""
-    pairs = [re.fullmatch(r"\s*([^\s=!]+)\s*==?\s*([^\s=]*)\s*", part) for part in selector.split(",")]
+    pairs = [
+        re.fullmatch(r"\s*([^\s=!]+)\s*==?\s*([^\s=]*)\s*", part) for part in selector.split(",")
+    ]
     found = {pair[1]: pair[2] for pair in pairs if pair}
     if len(found) < len(pairs):
         raise CountersignError(
@@ -105,7 +159,11 @@ def environment(
         raise CountersignError(
             f"The environment {namespace} protects the whole cluster. Choose another name for this one, such as production."
         )
-    if confirm and not protect_from and text(old, "spec", "protectFrom") in ("", ProtectFrom.AGENTS):
+    if (
+        confirm
+        and not protect_from
+        and text(old, "spec", "protectFrom") in ("", ProtectFrom.AGENTS)
+    ):
         protect_from = ProtectFrom.PEOPLE.value
     name = f"namespace-{namespace}" if _TAKEN.fullmatch(namespace) else namespace
     new = {
@@ -113,7 +171,9 @@ def environment(
         "namespaces": {"selector": {"matchLabels": labels or {_NAME_LABEL: namespace}}},
         **({"ownWork": _OWN_WORK} if labels else {}),
     }
-    given = ({} if required is None else {"required": required}) | ({"teams": list(teams)} if teams else {})
+    given = ({} if required is None else {"required": required}) | (
+        {"teams": list(teams)} if teams else {}
+    )
     return {
         "apiVersion": API_VERSION,
         "kind": "ProtectedEnvironment",
@@ -122,7 +182,10 @@ def environment(
             **(mapping(old, "spec") or new),
             **({"protectFrom": protect_from} if protect_from else {}),
             **({"peopleConfirm": True} if confirm else {}),
-            "approvals": {**(mapping(old, "spec", "approvals") or {"required": 1 if confirm else _REQUIRED}), **given},
+            "approvals": {
+                **(mapping(old, "spec", "approvals") or {"required": 1 if confirm else _REQUIRED}),
+                **given,
+            },
         },
     }
 
@@ -171,10 +234,16 @@ def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) 
 
 def check(cluster: Cluster, document: JsonObject) -> None:
     """Raises CountersignError if too few people could sign."""
-    required, teams = document["spec"]["approvals"]["required"], items(document, "spec", "approvals", "teams")
+    required, teams = (
+        document["spec"]["approvals"]["required"],
+        items(document, "spec", "approvals", "teams"),
+    )
     people = items(cluster.read("get", REVIEWERS), "items")
     able = [
-        name_of(each) for each in people if items(each, "spec", "keys") and (not teams or set(teams) & set(items(each, "spec", "teams")))
+        name_of(each)
+        for each in people
+        if items(each, "spec", "keys")
+        and (not teams or set(teams) & set(items(each, "spec", "teams")))
     ]
     # One person asks to register another Reviewer, and so cannot sign for it.
     spare = 1 if len(able) == len(people) else 0

@@ -36,7 +36,16 @@ _EXAMPLES: Final = """\
   {program} report --since 90d --log decisions.jsonl    from a decision log that was shipped
   kubectl -n countersign logs -l app.kubernetes.io/component=webhook --tail=-1 | {program} report --log -
 """
-_TITLES: Final = ("REQUESTER", "ENVIRONMENTS", "HELD", "AUDIT", "APPROVED", "REJECTED", "TIME TO SIGN", "LONGEST")
+_TITLES: Final = (
+    "REQUESTER",
+    "ENVIRONMENTS",
+    "HELD",
+    "AUDIT",
+    "APPROVED",
+    "REJECTED",
+    "TIME TO SIGN",
+    "LONGEST",
+)
 
 _MANY: Final = 2**31
 _KEPT: Final = timedelta(days=7, minutes=1)
@@ -93,7 +102,11 @@ class Row:
 
     @classmethod
     def of(cls, requester: str, environments: str, cases: Sequence[Case]) -> "Row":
-        took = [(case.signed - case.asked).total_seconds() for case in cases if case.approved and case.signed]
+        took = [
+            (case.signed - case.asked).total_seconds()
+            for case in cases
+            if case.approved and case.signed
+        ]
         tried = [case.losses for case in cases if case.audit]
         lost: Counter[str] = Counter()
         for losses in tried:
@@ -116,19 +129,40 @@ class Row:
 
 def report_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "report", "Count what was held, for each requester and environment, and how long people took to sign.", _EXAMPLES
+        "report",
+        "Count what was held, for each requester and environment, and how long people took to sign.",
+        _EXAMPLES,
     )
-    parser.add_argument("--since", type=ago, default="7d", metavar="TIME", help="how far to look back, such as 24h (7d)")
-    parser.add_argument("--log", metavar="FILE", help="read a decision log instead of the cluster; - for standard input")
     parser.add_argument(
-        "--keys", action="store_true", help="also ask the cluster which of these people have no key that confirms their own changes"
+        "--since",
+        type=ago,
+        default="7d",
+        metavar="TIME",
+        help="how far to look back, such as 24h (7d)",
     )
-    parser.add_argument("-o", "--output", choices=["json"], help="print it as JSON, times in seconds")
+    parser.add_argument(
+        "--log",
+        metavar="FILE",
+        help="read a decision log instead of the cluster; - for standard input",
+    )
+    parser.add_argument(
+        "--keys",
+        action="store_true",
+        help="also ask the cluster which of these people have no key that confirms their own changes",
+    )
+    parser.add_argument(
+        "-o", "--output", choices=["json"], help="print it as JSON, times in seconds"
+    )
     options = parser.parse_args(arguments)
     terminal, notes = Terminal(), list[str]()
     if options.log:
         try:
-            cases = read_log(options.log, lambda entries: cases_in_log(records_in(entries, held=True, torn=say_torn), options.since))
+            cases = read_log(
+                options.log,
+                lambda entries: cases_in_log(
+                    records_in(entries, held=True, torn=say_torn), options.since
+                ),
+            )
         except NoRecordError as error:
             return say(2, str(error))
     else:
@@ -140,7 +174,18 @@ def report_command(arguments: Sequence[str]) -> int:
     if rows:
         terminal.table(_TITLES, [_cells(row) for row in rows])
         terminal.facts([("In Audit mode", [_tried(row) for row in rows if row.audit])])
-        terminal.facts([("Against a rule", [f"{row.requester}: {rule} ({count})" for row in rows for rule, count in row.rules.items()])])
+        terminal.facts(
+            [
+                (
+                    "Against a rule",
+                    [
+                        f"{row.requester}: {rule} ({count})"
+                        for row in rows
+                        for rule, count in row.rules.items()
+                    ],
+                )
+            ]
+        )
         if options.keys:
             terminal.facts([("No key to touch", _without_key(rows, kubectl_of(options)))])
     else:
@@ -156,20 +201,24 @@ def rows_of(cases: Iterable[Case]) -> list[Row]:
     for case in cases:
         found.setdefault((case.requester, case.environments), []).append(case)
     return sorted(
-        (Row.of(*key, each) for key, each in found.items()), key=lambda row: (-row.held, -row.audit, row.requester, row.environments)
+        (Row.of(*key, each) for key, each in found.items()),
+        key=lambda row: (-row.held, -row.audit, row.requester, row.environments),
     )
 
 
 def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], list[str]]:
     """The cases, and a note for each part that the cluster does not have. Raises KubectlError."""
     requests, environments = at_once(
-        lambda: cluster.read("get", f"changerequests.{GROUP}"), lambda: cluster.read("get", f"protectedenvironments.{GROUP}")
+        lambda: cluster.read("get", f"changerequests.{GROUP}"),
+        lambda: cluster.read("get", f"protectedenvironments.{GROUP}"),
     )
     missing = ["What nobody can sign for"]
     if any(text(each, "spec", "mode") == "Audit" for each in items(environments, "items")):
         missing.append("What Audit mode would have held")
     if since < SystemClock().now() - _KEPT:
-        missing.append("What ended longer ago than the value keepEnded (7d, unless you chose another)")
+        missing.append(
+            "What ended longer ago than the value keepEnded (7d, unless you chose another)"
+        )
     notes = [f"{what} is only in the decision log: see --log, with --help." for what in missing]
     return [case_of(request) for request in items(requests, "items")], notes
 
@@ -177,7 +226,11 @@ def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], li
 def case_of(request: JsonObject) -> Case:
     """From a ChangeRequest."""
     outcome = text(request, "status", "outcome")
-    signed = [datetime.fromisoformat(at) for each in items(request, "status", "approvals") if (at := text(each, "at"))]
+    signed = [
+        datetime.fromisoformat(at)
+        for each in items(request, "status", "approvals")
+        if (at := text(each, "at"))
+    ]
     requester = mapping(request, "spec", "requester")
     return Case(
         requester=_joined(requester, "agents") or text(requester, "username"),
@@ -200,7 +253,11 @@ def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[
     older, rejected = set[str](), set[str]()
     signed: dict[str, datetime] = {}
     for record in records:
-        request, reason, verdict = text(record, "changeRequest"), text(record, "reason"), text(record, "verdict")
+        request, reason, verdict = (
+            text(record, "changeRequest"),
+            text(record, "reason"),
+            text(record, "verdict"),
+        )
         if record.get("dryRun") or not (request or reason == "WouldRefuse" or text(record, "rule")):
             continue
         at = _time(record)
@@ -220,7 +277,13 @@ def cases_in_log(records: Iterable[JsonObject], since: datetime = EVER) -> list[
         if case is None or at < case.asked:
             requester = intern(_joined(record, "agents") or text(record, "user"))
             approved = case is not None and case.approved
-            case = cases[key] = Case(requester, intern(_joined(record, "environments")), at, reason == "WouldRefuse", approved)
+            case = cases[key] = Case(
+                requester,
+                intern(_joined(record, "environments")),
+                at,
+                reason == "WouldRefuse",
+                approved,
+            )
             case.rule = "" if request else intern(text(record, "rule"))
             case.losses = {} if case.rule else _losses(record)
         case.approved |= reason == "Approved"
@@ -234,7 +297,11 @@ def _losses(record: JsonObject) -> Mapping[str, int] | None:
     """Some log stores write 2 as 2.0."""
     losses = mapping(record, "losses")
     return (
-        {name: int(number) for name, number in losses.items() if isinstance(number, int | float) and 1 <= number < _MANY}
+        {
+            name: int(number)
+            for name, number in losses.items()
+            if isinstance(number, int | float) and 1 <= number < _MANY
+        }
         if losses
         else None
     )
@@ -256,9 +323,17 @@ def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
     Raises KubectlError.
     """
     reviewers = items(cluster.read("get", f"reviewers.{GROUP}"), "items")
-    able = {username for each in reviewers if items(each, "spec", "confirmingKeys") for username in items(each, "spec", "usernames")}
+    able = {
+        username
+        for each in reviewers
+        if items(each, "spec", "confirmingKeys")
+        for username in items(each, "spec", "usernames")
+    }
     people = {row.requester for row in rows if not names_a_machine(row.requester)}
-    agents = {text(each, "metadata", "name") for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")}
+    agents = {
+        text(each, "metadata", "name")
+        for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")
+    }
     return sorted(people - able - agents)
 
 
@@ -267,8 +342,16 @@ def _joined(tree: JsonObject, key: str) -> str:
 
 
 def _cells(row: Row) -> Sequence[str]:
-    times = ("-" if seconds is None else render_duration(timedelta(seconds=seconds)) for seconds in (row.median, row.longest))
-    return (row.requester, row.environments, *map(str, (row.held, row.audit, row.approved, row.rejected)), *times)
+    times = (
+        "-" if seconds is None else render_duration(timedelta(seconds=seconds))
+        for seconds in (row.median, row.longest)
+    )
+    return (
+        row.requester,
+        row.environments,
+        *map(str, (row.held, row.audit, row.approved, row.rejected)),
+        *times,
+    )
 
 
 def _tried(row: Row) -> str:

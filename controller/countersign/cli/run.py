@@ -23,7 +23,13 @@ from countersign.workstation.additions import add, existing
 from countersign.workstation.agent_login import Login, kubeconfig_with_token, private_folder
 from countersign.workstation.agent_setup import agent_documents
 from countersign.workstation.agent_token import LIFETIME, account_in, identity_of, not_yours
-from countersign.workstation.arguments import ask_for_dashes, command_parser, contexts_of, divided, kubectl_of
+from countersign.workstation.arguments import (
+    ask_for_dashes,
+    command_parser,
+    contexts_of,
+    divided,
+    kubectl_of,
+)
 from countersign.workstation.autorun.coverage import overrules_run
 from countersign.workstation.impersonation import why_not_held
 from countersign.workstation.kubectl import Cluster, KubectlError
@@ -57,19 +63,36 @@ def run_command(arguments: Sequence[str]) -> int:
         "your credentials in its environment. An agent without an account uses the login of the context, which must mark it as that agent.",
         _RUN_EXAMPLES,
     )
-    parser.usage = f"{parser.prog} [--new] [--context NAME]... [-n NAMESPACE] [--keep NAME] AGENT -- COMMAND"
-    parser.add_argument("agent", metavar="AGENT", type=agent_name, help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})")
-    parser.add_argument("--new", action="store_true", help="first create the agent's account, identity and rights, if they are missing")
+    parser.usage = (
+        f"{parser.prog} [--new] [--context NAME]... [-n NAMESPACE] [--keep NAME] AGENT -- COMMAND"
+    )
+    parser.add_argument(
+        "agent",
+        metavar="AGENT",
+        type=agent_name,
+        help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})",
+    )
+    parser.add_argument(
+        "--new",
+        action="store_true",
+        help="first create the agent's account, identity and rights, if they are missing",
+    )
     _add_namespace(parser, "; with --new, the only one in which it gets rights")
     parser.add_argument(
-        "--keep", action="append", default=[], metavar="NAME", help="give the program this variable of your environment (repeatable)"
+        "--keep",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="give the program this variable of your environment (repeatable)",
     )
     options, rest = parser.parse_known_args(own)
     if rest and not rest[0].startswith("-"):
         ask_for_dashes(parser, own, rest[0])
     parser.parse_args(own)  # refuses the rest
     if not command:
-        Terminal(sys.stderr).say(f"Say what to start, after two dashes: {program()} run {options.agent} -- claude")
+        Terminal(sys.stderr).say(
+            f"Say what to start, after two dashes: {program()} run {options.agent} -- claude"
+        )
         return _UNUSABLE
     child.end_in_order()
     return run_agent(
@@ -90,12 +113,24 @@ def kubeconfig_command(arguments: Sequence[str]) -> int:
         "If you start the agent yourself, use `run`: it renews the token, and removes it.",
         _KUBECONFIG_EXAMPLES,
     )
-    parser.add_argument("agent", metavar="AGENT", type=agent_name, help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})")
-    parser.add_argument("--duration", default=LIFETIME, metavar="TIME", help="how long the token is valid (default: %(default)s)")
+    parser.add_argument(
+        "agent",
+        metavar="AGENT",
+        type=agent_name,
+        help=f"name of an AgentIdentity (kubectl get agentidentities.{GROUP})",
+    )
+    parser.add_argument(
+        "--duration",
+        default=LIFETIME,
+        metavar="TIME",
+        help="how long the token is valid (default: %(default)s)",
+    )
     _add_namespace(parser, "")
     options = parser.parse_args(arguments)
     child.end_in_order()
-    made, ends = kubeconfig_with_token(kubectl_of(options), options.agent, options.duration, options.namespace)
+    made, ends = kubeconfig_with_token(
+        kubectl_of(options), options.agent, options.duration, options.namespace
+    )
     Terminal().say(json.dumps(made, indent=2))
     Terminal(sys.stderr).say(f"The token ends at {ends}.")
     return 0
@@ -122,13 +157,22 @@ def run_agent(
                 try:
                     make_agent(cluster, agent, namespace, terminal)
                 except KubectlError as error:
-                    raise not_yours(cluster, agent, error) if error.not_permitted else error from None
+                    raise (
+                        not_yours(cluster, agent, error) if error.not_permitted else error
+                    ) from None
             told |= dict.fromkeys(log_in(own, cluster, agent, namespace))
         if child.starts_elsewhere(command[0]):
             said = f"{command[0]} may give its work to a program that already runs, or that runs elsewhere. That program may act as you, not as {agent}."
-            terminal.say(yellow(said), f" Start {command[0]} first, and in it: {program()} run {agent} -- COMMAND")
+            terminal.say(
+                yellow(said),
+                f" Start {command[0]} first, and in it: {program()} run {agent} -- COMMAND",
+            )
         elif overrules_run(command[0]):
-            terminal.say(yellow(f"The settings of {command[0]} win: its commands get the agent and the contexts that autorun has set."))
+            terminal.say(
+                yellow(
+                    f"The settings of {command[0]} win: its commands get the agent and the contexts that autorun has set."
+                )
+            )
         else:
             for sentence in told:
                 terminal.say(sentence)
@@ -146,11 +190,18 @@ def run_agent(
                         late.add(token.ends)
                         # The terminal may be closed while the agent goes on.
                         with suppress(OSError):
-                            terminal.say(f"The token of {agent} could not be renewed yet, and ends at {token.ends}: {error}")
+                            terminal.say(
+                                f"The token of {agent} could not be renewed yet, and ends at {token.ends}: {error}"
+                            )
             return own.due(SystemClock().now())
 
         environment = {name: value for name, value in os.environ.items() if name not in left_out}
-        return child.run([path, *command[1:]], {**environment, "KUBECONFIG": str(own.kubeconfig)}, renew, own.due(SystemClock().now()))
+        return child.run(
+            [path, *command[1:]],
+            {**environment, "KUBECONFIG": str(own.kubeconfig)},
+            renew,
+            own.due(SystemClock().now()),
+        )
 
 
 def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator[Part]:
@@ -160,7 +211,9 @@ def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator
     """
     identity = identity_of(cluster, agent)
     username = own.add(cluster, identity, namespace)
-    how = "not as you" if account_in(identity) else "known as an agent, with the rights of that login"
+    how = (
+        "not as you" if account_in(identity) else "known as an agent, with the rights of that login"
+    )
     yield bold(f"{agent} runs as {username}, {how}.")
     if warning := why_not_held(cluster, identity, namespace):
         yield yellow(warning)
@@ -172,9 +225,14 @@ def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator
 
 def _tell_what_it_reaches(terminal: Terminal, agent: str, left_out: Sequence[str]) -> None:
     if handed := [name for name in left_out if name != "KUBECONFIG"]:
-        terminal.say(dim(f"Removed from its environment: {', '.join(handed)}. To keep one: --keep NAME"))
+        terminal.say(
+            dim(f"Removed from its environment: {', '.join(handed)}. To keep one: --keep NAME")
+        )
     if logins := child.logins_in_reach(Path.home(), os.environ.get("KUBECONFIG", "")):
-        terminal.say(yellow(f"It can also use another login: {', '.join(logins)}."), f" With that login, it would not act as {agent}.")
+        terminal.say(
+            yellow(f"It can also use another login: {', '.join(logins)}."),
+            f" With that login, it would not act as {agent}.",
+        )
     if files := child.files_in_reach(Path.home()):
         terminal.say(dim(f"It can still read your files, among them {', '.join(files)}."))
     if logins or files:
@@ -196,24 +254,36 @@ def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
         if error.forbidden:
             return True
         raise
-    return not sponsors.isdisjoint(map(folded, (name_of(person), *items(person, "spec", "usernames"))))
+    return not sponsors.isdisjoint(
+        map(folded, (name_of(person), *items(person, "spec", "usernames")))
+    )
 
 
-def make_agent(cluster: Cluster, agent: str, only_in: str, terminal: Terminal, *, yes: bool = False) -> None:
+def make_agent(
+    cluster: Cluster, agent: str, only_in: str, terminal: Terminal, *, yes: bool = False
+) -> None:
     """Create the missing objects of the agent, after the person has agreed.
 
     Raises CountersignError if another agent has the name.
     """
-    documents = agent_documents(agent, [username_of(cluster)], new_namespace=True, only_in=[only_in] if only_in else [])
+    documents = agent_documents(
+        agent, [username_of(cluster)], new_namespace=True, only_in=[only_in] if only_in else []
+    )
     identity = next(each for each in documents if each["kind"] == "AgentIdentity")
     if live := existing(cluster, identity):
         if account_in(live) != account_in(identity):
-            raise CountersignError(f"There is an agent {agent!a} already, with another account: leave out --new, or choose another name.")
+            raise CountersignError(
+                f"There is an agent {agent!a} already, with another account: leave out --new, or choose another name."
+            )
         identity["spec"] = live["spec"]  # its sponsors stay
     add(cluster, terminal, documents, yes=yes)
 
 
 def _add_namespace(parser: argparse.ArgumentParser, more: str) -> None:
     parser.add_argument(
-        "-n", "--namespace", default="", metavar="NAME", help=f"the namespace in which the agent's commands act, instead of yours{more}"
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        help=f"the namespace in which the agent's commands act, instead of yours{more}",
     )

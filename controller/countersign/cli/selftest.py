@@ -34,7 +34,9 @@ NAME: Final = "countersign-selftest"
 AGENT_ACCOUNT: Final = "countersign-selftest-agent"
 _OURS: Final = f"/apis/{GROUP}/{VERSION}"
 _NAMESPACES: Final = "/api/v1/namespaces"
-_CONFIGURATION: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
+_CONFIGURATION: Final = (
+    "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
+)
 _WITHIN: Final = 60.0
 """Seconds until a new installation must be in force."""
 _PAUSE: Final = 0.5
@@ -62,7 +64,11 @@ def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = 
         description="Test that Countersign refuses an agent's deletion of a namespace. A temporary agent asks for it, by a dry run.",
     )
     parser.add_argument(
-        "--within", type=float, default=_WITHIN, metavar="SECONDS", help=f"how long to wait for the refusal ({_WITHIN:.0f})"
+        "--within",
+        type=float,
+        default=_WITHIN,
+        metavar="SECONDS",
+        help=f"how long to wait for the refusal ({_WITHIN:.0f})",
     )
     options = parser.parse_args(arguments)
     try:
@@ -91,7 +97,13 @@ async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
     api = KubernetesApi(server=server, ca_file=ca_file, token_file=token_file, user_agent=program)
     ask = partial(_dry_delete, server, ca_file, f"{program} (as its throw-away agent)")
     try:
-        return await SelfTest(api, ask, SystemClock(), environment.get("COUNTERSIGN_NAMESPACE") or "countersign", within).run()
+        return await SelfTest(
+            api,
+            ask,
+            SystemClock(),
+            environment.get("COUNTERSIGN_NAMESPACE") or "countersign",
+            within,
+        ).run()
     finally:
         await api.close()
 
@@ -99,15 +111,25 @@ async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
 async def _dry_delete(server: str, ca_file: Path, program: str, token: str, path: str) -> Attempt:
     import aiohttp  # noqa: PLC0415  # as above
 
-    headers = {"Authorization": f"Bearer {token}", "Accept": "application/json", "User-Agent": program}
+    headers = {
+        "Authorization": f"Bearer {token}",
+        "Accept": "application/json",
+        "User-Agent": program,
+    }
     try:
         trust = with_older_authorities(ssl.create_default_context(cafile=str(ca_file)))
         async with (
-            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_ANSWER_SECONDS), trust_env=False) as session,
-            session.delete(f"{server}{path}", params={"dryRun": "All"}, headers=headers, ssl=trust) as answer,
+            aiohttp.ClientSession(
+                timeout=aiohttp.ClientTimeout(total=_ANSWER_SECONDS), trust_env=False
+            ) as session,
+            session.delete(
+                f"{server}{path}", params={"dryRun": "All"}, headers=headers, ssl=trust
+            ) as answer,
         ):
             body = await answer.read()
-            return Attempt(answer.status, _message(body), tuple(answer.headers.getall("Warning", ())))
+            return Attempt(
+                answer.status, _message(body), tuple(answer.headers.getall("Warning", ()))
+            )
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
         return Attempt(0, f"nothing ({error!r})")
 
@@ -132,7 +154,9 @@ class SelfTest:
     async def run(self) -> SelfTestResult:
         """Raises ApiError if something cannot be created or read, after deleting the rest."""
         try:
-            default = parse_environment(await self.api.get(f"{_OURS}/protectedenvironments/{DEFAULT_ENVIRONMENT}"))
+            default = parse_environment(
+                await self.api.get(f"{_OURS}/protectedenvironments/{DEFAULT_ENVIRONMENT}")
+            )
         except NotFoundError:
             return SelfTestResult(passed=False, lines=(f"{NO_DEFAULT} Remedy: {CREATE_DEFAULT}",))
         # Which the API server sets, whatever one writes.
@@ -149,30 +173,49 @@ class SelfTest:
     def _objects(self, labels: Mapping[str, str]) -> tuple[tuple[str, JsonObject], ...]:
         """What the test creates, each with its collection."""
         subject = {"kind": "ServiceAccount", "namespace": self.namespace, "name": AGENT_ACCOUNT}
-        account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": AGENT_ACCOUNT}, "automountServiceAccountToken": False}
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAME, "labels": labels}}
+        account = {
+            "apiVersion": "v1",
+            "kind": "ServiceAccount",
+            "metadata": {"name": AGENT_ACCOUNT},
+            "automountServiceAccountToken": False,
+        }
+        namespace = {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": NAME, "labels": labels},
+        }
         identity = {"apiVersion": API_VERSION, "kind": "AgentIdentity", "metadata": {"name": NAME}}
         return (
             (f"{_NAMESPACES}/{self.namespace}/serviceaccounts", account),
             (_NAMESPACES, namespace),
-            (f"{_OURS}/agentidentities", {**identity, "spec": {"sponsors": [NAME], "subjects": [subject]}}),
+            (
+                f"{_OURS}/agentidentities",
+                {**identity, "spec": {"sponsors": [NAME], "subjects": [subject]}},
+            ),
         )
 
-    async def _prove(self, default: ProtectedEnvironment, objects: Sequence[tuple[str, JsonObject]]) -> tuple[bool, str]:
+    async def _prove(
+        self, default: ProtectedEnvironment, objects: Sequence[tuple[str, JsonObject]]
+    ) -> tuple[bool, str]:
         """Whether the agent was held back in time, and the sentence for people."""
         began = self.clock.monotonic()
         while True:
             attempt = await self._attempt(objects)
             seconds = self.clock.monotonic() - began
             if attempt.outcome is AttemptOutcome.HELD:
-                return True, f"IN FORCE after {seconds:.1f} s: an agent's deletion of a namespace is held back until people sign for it."
+                return (
+                    True,
+                    f"IN FORCE after {seconds:.1f} s: an agent's deletion of a namespace is held back until people sign for it.",
+                )
             if attempt.outcome is AttemptOutcome.RECORDED:
                 return True, (
                     f"RECORDED after {seconds:.1f} s, not refused: the ProtectedEnvironment default is in mode {default.mode.value}. "
                     "Agents are held back once it says Enforce (value default.mode)."
                 )
             if seconds >= self.within:
-                return False, attempt.failure(NAME, default, registered=await self._is_registered(), namespace=self.namespace)
+                return False, attempt.failure(
+                    NAME, default, registered=await self._is_registered(), namespace=self.namespace
+                )
             await asyncio.sleep(_PAUSE)
 
     async def _attempt(self, objects: Sequence[tuple[str, JsonObject]]) -> Attempt:
@@ -187,7 +230,11 @@ class SelfTest:
                 with suppress(ConflictError):
                     await self.api.create(collection, body)
             path = f"{_NAMESPACES}/{self.namespace}/serviceaccounts/{AGENT_ACCOUNT}/token"
-            wanted = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": _TOKEN_SECONDS}}
+            wanted = {
+                "apiVersion": "authentication.k8s.io/v1",
+                "kind": "TokenRequest",
+                "spec": {"expirationSeconds": _TOKEN_SECONDS},
+            }
             token = text(await self.api.create(path, wanted), "status", "token")
         except ApiError as error:
             refused = Attempt(error.status, str(error))

@@ -12,7 +12,16 @@ from countersign.cli.change_requests import CHANGE_REQUESTS, each_by_itself, fin
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, text
 from countersign.reviewing.change_requests import name_of
-from countersign.reviewing.facts import Fact, deciding, details, facts_of_all, lost_with_each, rows_of, title_of, title_of_all
+from countersign.reviewing.facts import (
+    Fact,
+    deciding,
+    details,
+    facts_of_all,
+    lost_with_each,
+    rows_of,
+    title_of,
+    title_of_all,
+)
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.terminal import Part, Terminal, bold, red
@@ -23,8 +32,14 @@ _EXAMPLES: Final = """\
 
 
 def show_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("show", "Show what a change request is about, and the statement that reviewers sign.", _EXAMPLES)
-    parser.add_argument("names", nargs="+", metavar="NAME", help="a change request, or a part of its name")
+    parser = command_parser(
+        "show",
+        "Show what a change request is about, and the statement that reviewers sign.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+    )
     options = parser.parse_args(arguments)
     return show(kubectl_of(options), Terminal(), options.names, SystemClock().now())
 
@@ -35,9 +50,19 @@ def show(cluster: Cluster, terminal: Terminal, names: Sequence[str], now: dateti
             r"[\\,=]", r"\\\g<0>", text(request, "spec", "requester", "username")
         )  # as in AWS and LDAP, and special to selectors
         asked = f"--field-selector=spec.requester.username={username}"
-        before = [each for each in items(cluster.read("get", CHANGE_REQUESTS, asked), "items") if name_of(each) != name_of(request)]
+        before = [
+            each
+            for each in items(cluster.read("get", CHANGE_REQUESTS, asked), "items")
+            if name_of(each) != name_of(request)
+        ]
         outcomes = Counter(text(each, "status", "outcome") for each in before)
-        describe(request, terminal, now, before=", ".join(f"{count} {outcome}" for outcome, count in outcomes.items()) or "nothing")
+        describe(
+            request,
+            terminal,
+            now,
+            before=", ".join(f"{count} {outcome}" for outcome, count in outcomes.items())
+            or "nothing",
+        )
         terminal.say(f"\n{text(request, 'spec', 'statement')}")
         return 0
 
@@ -53,7 +78,13 @@ def describe(request: JsonObject, terminal: Terminal, now: datetime, before: str
 def describe_all(requests: Sequence[JsonObject], terminal: Terminal, now: datetime) -> None:
     terminal.say(bold(title_of_all(requests)))
     terminal.facts(
-        (f"{place}.", [f"{row.what}: {'; '.join(row.notes)}" if row.notes else row.what, *map(red, row.warnings)])
+        (
+            f"{place}.",
+            [
+                f"{row.what}: {'; '.join(row.notes)}" if row.notes else row.what,
+                *map(red, row.warnings),
+            ],
+        )
         for place, row in enumerate(rows_of(requests, now), 1)
     )
     terminal.facts(map(_row, [lost_with_each(requests, now), *facts_of_all(requests, now)]))

@@ -14,7 +14,12 @@ from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.reviewing.approvals import approval_of, statement_of, under_another_name, why_refused
+from countersign.reviewing.approvals import (
+    approval_of,
+    statement_of,
+    under_another_name,
+    why_refused,
+)
 from countersign.reviewing.change_requests import (
     can_confirm,
     can_sign,
@@ -108,7 +113,12 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         else:
             describe_all(requests, self.terminal, self.now)
         # 1.
-        names = [name_of(each) for each in (self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests)]
+        names = [
+            name_of(each)
+            for each in (
+                self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests
+            )
+        ]
         if not names:
             self.terminal.say("Nothing was signed.")
             return 1
@@ -116,9 +126,13 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         comment = self.comment
         if self.verdict is ReviewerVerdict.REJECT and not comment:
             try:
-                comment = self.terminal.ask("Why, and what should happen instead? The agent reads it: ")
+                comment = self.terminal.ask(
+                    "Why, and what should happen instead? The agent reads it: "
+                )
             except NoTerminalError as error:
-                raise NoTerminalError(f"{error}\nIn scripts, say why with --comment TEXT.") from None
+                raise NoTerminalError(
+                    f"{error}\nIn scripts, say why with --comment TEXT."
+                ) from None
         key = self.own.keys[0]
         if key.is_hardware:
             self.terminal.say("Touch your hardware key when it blinks.")
@@ -129,7 +143,9 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         else:
             from countersign.signatures.statement_list import line_of, render_list  # noqa: PLC0415  # loaded by now
 
-            lines = [line_of(name_of(request), statement.encode("ascii")) for request, statement in asked]
+            lines = [
+                line_of(name_of(request), statement.encode("ascii")) for request, statement in asked
+            ]
             signature = sign(render_list(lines), f"{verdict}-list@{GROUP}", key)  # 2
         taken = self._send_all(names, comment, signature, lines)  # 3
         if len(taken) < len(shown):
@@ -155,7 +171,11 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
                 f"No key on this machine counts for {me}. Registered: {listed(self.reviewer, self.verdict)}.\n"
                 "Choose a key with --key FILE, or set SSH_AUTH_SOCK to the ssh-agent that has it. A platform engineer can register another."
                 + "".join(f"\n{fault}" for fault in self.own.unread)
-                + (f"\nOr let somebody else sign: {approving([request])}" if self.verdict is ReviewerVerdict.CONFIRM else "")
+                + (
+                    f"\nOr let somebody else sign: {approving([request])}"
+                    if self.verdict is ReviewerVerdict.CONFIRM
+                    else ""
+                )
             )
 
     def _agreed(self, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
@@ -166,7 +186,12 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         if len(requests) == 1:
             if needs_name(requests[0], self.now):
                 return requests if self._types_name(requests[0], "To sign") else ()
-            return requests if self.terminal.ask("Sign it? [y/N] ").lower() in ("y", "yes", *names_to_type(requests[0])) else ()
+            return (
+                requests
+                if self.terminal.ask("Sign it? [y/N] ").lower()
+                in ("y", "yes", *names_to_type(requests[0]))
+                else ()
+            )
         named, rest = [], []
         for place, row in enumerate(rows_of(requests, self.now), 1):
             if not needs_name(row.request, self.now):
@@ -180,16 +205,29 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         if not rest:
             return named
         chosen = [*named, *rest]
-        which = "all of them" if len(chosen) == len(requests) else f"the {len(chosen)} that you did not leave out"
-        return chosen if self.terminal.ask(f"Sign for {which}? [y/N] ").lower() in ("y", "yes", str(len(chosen))) else ()
+        which = (
+            "all of them"
+            if len(chosen) == len(requests)
+            else f"the {len(chosen)} that you did not leave out"
+        )
+        return (
+            chosen
+            if self.terminal.ask(f"Sign for {which}? [y/N] ").lower()
+            in ("y", "yes", str(len(chosen)))
+            else ()
+        )
 
     def _types_name(self, request: JsonObject, beginning: str) -> bool:
         typed = self.terminal.ask(f"{beginning}, type the name of the target: ")
         if typed and typed not in names_to_type(request):
-            self.terminal.say(yellow("That is not the target's name. Is this the target that you mean?"))
+            self.terminal.say(
+                yellow("That is not the target's name. Is this the target that you mean?")
+            )
         return typed in names_to_type(request)
 
-    def _send_all(self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]) -> Sequence[str]:
+    def _send_all(
+        self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]
+    ) -> Sequence[str]:
         """The requests whose Approval was taken. Raises CountersignError if none was."""
         failed: dict[str, CountersignError] = {}
 
@@ -212,7 +250,9 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
 
         If another Approval has this name, use a longer one.
         """
-        approval = approval_of(request, name_of(self.reviewer), self.verdict, comment, signature, lines)
+        approval = approval_of(
+            request, name_of(self.reviewer), self.verdict, comment, signature, lines
+        )
         try:
             self.cluster.write("create", approval)
         except KubectlError as error:
@@ -231,7 +271,8 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             counted = [
                 request
                 for request in (items(found, "items") if len(names) > 1 else [found])
-                if text(request, "status", "outcome") in _DONE[self.verdict] or name_of(self.reviewer) in signers_of(request)
+                if text(request, "status", "outcome") in _DONE[self.verdict]
+                or name_of(self.reviewer) in signers_of(request)
             ]
             if len(counted) == len(names) or time.monotonic() >= end:
                 return counted
@@ -239,17 +280,32 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
 
     def _tell(self, names: Sequence[str], counted: Sequence[JsonObject]) -> None:
         """Say what the signature has changed. `names`: all requests that were signed."""
-        waiting = [request for request in counted if text(request, "status", "outcome") == Outcome.PENDING]
-        decided = {text(request, "status", "outcome"): request for request in counted if request not in waiting}
+        waiting = [
+            request for request in counted if text(request, "status", "outcome") == Outcome.PENDING
+        ]
+        decided = {
+            text(request, "status", "outcome"): request
+            for request in counted
+            if request not in waiting
+        }
         for request in decided.values():  # of those with one outcome the messages differ in seconds
             self.terminal.say(green(text(request, "status", "message")))
         if waiting:
-            others = in_short(missing_of(waiting[0]), between=" or ") or "nobody yet: register another reviewer"
-            self.terminal.say(yellow("Signed."), f" {message_of(waiting[0])}\nWho else can sign: {others}. Send them this line:")
+            others = (
+                in_short(missing_of(waiting[0]), between=" or ")
+                or "nobody yet: register another reviewer"
+            )
+            self.terminal.say(
+                yellow("Signed."),
+                f" {message_of(waiting[0])}\nWho else can sign: {others}. Send them this line:",
+            )
             self.terminal.say(f"  {approving(waiting)}")
         if len(counted) < len(names):
             rest = "it" if len(names) == 1 else f"{len(names) - len(counted)} of {len(names)}"
-            self.terminal.say(yellow("Signed."), f" The operator has not counted {rest} yet. Look again with: {program()}")
+            self.terminal.say(
+                yellow("Signed."),
+                f" The operator has not counted {rest} yet. Look again with: {program()}",
+            )
 
 
 def _for_people(error: KubectlError) -> CountersignError:
@@ -262,10 +318,18 @@ def _for_people(error: KubectlError) -> CountersignError:
             "This cluster has an older Countersign, which does not accept one signature for several requests. Sign each request alone."
         )
     if error.not_permitted:
-        return CountersignError("Your login may not send signatures. Ask your platform team for the ClusterRole countersign-reviewer.")
+        return CountersignError(
+            "Your login may not send signatures. Ask your platform team for the ClusterRole countersign-reviewer."
+        )
     is_raw = any(
         words in error.answer
-        for words in ("(InternalError)", "(ServiceUnavailable)", "failed calling webhook", "denied the request", "denied request")
+        for words in (
+            "(InternalError)",
+            "(ServiceUnavailable)",
+            "failed calling webhook",
+            "denied the request",
+            "denied request",
+        )
     )
     return CountersignError(why_refused(error.answer)) if is_raw else error
 
@@ -274,7 +338,9 @@ def check_own(me: str, request: JsonObject) -> None:
     """Raises CountersignError if this person cannot confirm it, as far as the status says."""
     if "eligibleReviewers" in mapping(request, "status") and not can_confirm(me, request):
         able = in_short(items(request, "status", "eligibleReviewers"))
-        raise CountersignError(f"You cannot confirm {name_of(request)} by a touch. Other people have to sign it: {able or 'nobody yet'}.")
+        raise CountersignError(
+            f"You cannot confirm {name_of(request)} by a touch. Other people have to sign it: {able or 'nobody yet'}."
+        )
 
 
 def _pieces(asked: Sequence[_Asked]) -> Iterator[Sequence[_Asked]]:
@@ -287,7 +353,9 @@ def _pieces(asked: Sequence[_Asked]) -> Iterator[Sequence[_Asked]]:
 
 def keys_for(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:
     """The registered keys that sign this verdict."""
-    return items(reviewer, "spec", "confirmingKeys" if verdict is ReviewerVerdict.CONFIRM else "keys")
+    return items(
+        reviewer, "spec", "confirmingKeys" if verdict is ReviewerVerdict.CONFIRM else "keys"
+    )
 
 
 def listed(reviewer: JsonObject, verdict: ReviewerVerdict) -> str:

@@ -56,16 +56,29 @@ Interrupted? Run the same line again: the command continues."""
 
 def undo_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "undo", "Take back what an agent did, or bring back what people signed away. It shows the steps, and asks.", _EXAMPLES
+        "undo",
+        "Take back what an agent did, or bring back what people signed away. It shows the steps, and asks.",
+        _EXAMPLES,
     )
-    parser.add_argument("name", nargs="*", metavar="NAME", help="a namespace, NAMESPACE/NAME of an object, a change request, or changes")
+    parser.add_argument(
+        "name",
+        nargs="*",
+        metavar="NAME",
+        help="a namespace, NAMESPACE/NAME of an object, a change request, or changes",
+    )
     add_choice(parser)
     for flags, does in (
         (["-y", "--yes"], "do it without asking"),
         (["--created"], "also delete what the agent made"),
-        (["--into-existing"], "also put the data into a new namespace that somebody has created under the same name"),
+        (
+            ["--into-existing"],
+            "also put the data into a new namespace that somebody has created under the same name",
+        ),
         (["--replace"], "the same, and put aside the new objects that have the names of old ones"),
-        (["--privileged"], "also write, without asking, what gives power over the cluster or a node"),
+        (
+            ["--privileged"],
+            "also write, without asking, what gives power over the cluster or a node",
+        ),
     ):
         parser.add_argument(*flags, action="store_true", help=does)
     options = parser.parse_intermixed_args(arguments)
@@ -74,7 +87,9 @@ def undo_command(arguments: Sequence[str]) -> int:
         Choice(options.by, options.since, options.namespace, options.name),
         Wishes(*(getattr(options, each) for each in Wishes._fields)),
     )
-    with own_login(cluster, shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])):
+    with own_login(
+        cluster, shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])
+    ):
         if not any(choice):
             show_kept(cluster, terminal, now)
             return 0
@@ -97,16 +112,21 @@ def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
             in_one_unit(parse_time(text(each.told, "until")) - now),
         )
         for each in kept
-        if ANNOTATION_DISCARD not in each.annotations and (ANNOTATION_UNDONE not in each.annotations or has_released(each, volumes))
+        if ANNOTATION_DISCARD not in each.annotations
+        and (ANNOTATION_UNDONE not in each.annotations or has_released(each, volumes))
     ]
     if not rows:
-        terminal.say(f"Nothing that people signed away can come back. For what agents did alone: {program()} changes")
+        terminal.say(
+            f"Nothing that people signed away can come back. For what agents did alone: {program()} changes"
+        )
         return
     terminal.table(("NAME", "KEPT", "DELETED", "BY", "SIGNED BY", "TIME LEFT"), rows)
     terminal.say(f"\nBring one back: {program()} undo NAME")
 
 
-def undo(cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wishes: Wishes) -> int:
+def undo(
+    cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wishes: Wishes
+) -> int:
     """1. Find the changes.  2. This person may undo them.  3. They have read the steps, and agree.
     4. Carry them out.
 
@@ -114,13 +134,33 @@ def undo(cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wi
     """
     kept, store = at_once(lambda: records(cluster), lambda: Store(cluster))  # 1
     is_one = len(choice.names) == 1 and not (choice.by or choice.since)
-    record = newest(cluster, terminal, kept, f"{choice.namespace}/{choice.names[0]}".lstrip("/")) if is_one else None
+    record = (
+        newest(cluster, terminal, kept, f"{choice.namespace}/{choice.names[0]}".lstrip("/"))
+        if is_one
+        else None
+    )
     if record and ANNOTATION_DISCARD in record.annotations:
-        raise CountersignError(f"Somebody has discarded the kept data of {record.words}, which is being deleted now.")
+        raise CountersignError(
+            f"Somebody has discarded the kept data of {record.words}, which is being deleted now."
+        )
     called = {each.name: each.called for each in kept}
-    chosen = [] if record else _chosen(store, choice._replace(names=[called.get(name, name) for name in choice.names]))
+    chosen = (
+        []
+        if record
+        else _chosen(
+            store, choice._replace(names=[called.get(name, name) for name in choice.names])
+        )
+    )
     gone = {each.entry.uid for each in chosen if each.entry.operation == DELETE}
-    signed = [record] if record else [each for each in kept if each.signed and not each.signed.unused and text(each.target, "uid") in gone]
+    signed = (
+        [record]
+        if record
+        else [
+            each
+            for each in kept
+            if each.signed and not each.signed.unused and text(each.target, "uid") in gone
+        ]
+    )
     for each in signed:
         mark(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)  # 2
         wait_for_the_end(cluster, terminal, each)
@@ -129,29 +169,57 @@ def undo(cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, wi
     steps = run.plan(changes)
     steps += run.plan(needed_first(kept, volumes, steps))
     if wishes.replace and not store.is_on:
-        raise CountersignError("--replace needs the history, which keeps what it replaces. This cluster has none.")
+        raise CountersignError(
+            "--replace needs the history, which keeps what it replaces. This cluster has none."
+        )
     if record:  # 3
         terminal.say(bold(f"Bring back {record.words}"))
         terminal.facts(_facts(record, steps, deleted(record, volumes, now)))
-    _show(terminal, [each for each in steps if not record or each.action is not Action.BRING_BACK or _note(each)])
+    _show(
+        terminal,
+        [
+            each
+            for each in steps
+            if not record or each.action is not Action.BRING_BACK or _note(each)
+        ],
+    )
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say("There is nothing that this command can take back.")
         return int(any(each.action is Action.CANNOT for each in steps))
     _ask(terminal, "Bring it back?" if record else "Take it back?", steps, wishes)
     if not run.carry_out(steps, signed):  # 4
-        terminal.say(yellow("Not all of it is back. Mend the causes, then run the same line again."))
+        terminal.say(
+            yellow("Not all of it is back. Mend the causes, then run the same line again.")
+        )
         return 1
-    terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is back." if record else "It is taken back."))
+    terminal.say(
+        green(
+            f"{record.words[:1].upper()}{record.words[1:]} is back."
+            if record
+            else "It is taken back."
+        )
+    )
     if record and _not_copied(record):
-        terminal.say("Now create the objects again that were not kept (see above). Pods wait for their Secrets.")
+        terminal.say(
+            "Now create the objects again that were not kept (see above). Pods wait for their Secrets."
+        )
     return 0
 
 
 def _chosen(store: Store, choice: Choice) -> list[Change]:
     """The name of an object alone means its latest change."""
-    entries = sorted((each for each in store.chosen(choice) if each.by or choice.names), key=lambda each: each.at)
+    entries = sorted(
+        (each for each in store.chosen(choice) if each.by or choice.names), key=lambda each: each.at
+    )
     if choice.names and not (choice.by or choice.since):
-        entries = list({(name, each.place.kind): each for each in entries for name in choice.names if choice.calls(name, each)}.values())
+        entries = list(
+            {
+                (name, each.place.kind): each
+                for each in entries
+                for name in choice.names
+                if choice.calls(name, each)
+            }.values()
+        )
     # What `undo` itself did, and people, only if they are named.
     elif not (choice.by or choice.names):
         entries = [each for each in entries if each.agents]
@@ -162,26 +230,53 @@ def _not_copied(record: Record) -> Sequence[str]:
     return () if record.signed else items(record.told, "notCopied")
 
 
-def _facts(record: Record, steps: Sequence[Step], when: str) -> Iterator[tuple[str, Sequence[Part]]]:
+def _facts(
+    record: Record, steps: Sequence[Step], when: str
+) -> Iterator[tuple[str, Sequence[Part]]]:
     volumes = items(record.told, "volumes")
-    coming = (each for each in steps if each.action is Action.BRING_BACK and each.place.kind not in ("namespaces", CLAIMS))
-    counted = ", ".join(f"{kind}: {count}" for kind, count in sorted(Counter(text(each.wanted, "kind") for each in coming).items()))
+    coming = (
+        each
+        for each in steps
+        if each.action is Action.BRING_BACK and each.place.kind not in ("namespaces", CLAIMS)
+    )
+    counted = ", ".join(
+        f"{kind}: {count}"
+        for kind, count in sorted(Counter(text(each.wanted, "kind") for each in coming).items())
+    )
     own = {text(each, "claim") for each in volumes}
-    others = [f"claim {each.place.called}" for each in steps if each.place.kind == CLAIMS and each.place.called not in own]
+    others = [
+        f"claim {each.place.called}"
+        for each in steps
+        if each.place.kind == CLAIMS and each.place.called not in own
+    ]
     yield "Deleted", [f"{when} by {text(record.told, 'requester')}"]
     yield "Signed by", [", ".join(items(record.told, "signers")) or "nobody: it was own work"]
-    yield "Comes back", [volumes_in_words(volumes), *volume_lines(volumes), *others, *([counted] if counted else [])]
+    yield (
+        "Comes back",
+        [
+            volumes_in_words(volumes),
+            *volume_lines(volumes),
+            *others,
+            *([counted] if counted else []),
+        ],
+    )
     yield "Not kept", [red(each) for each in _not_copied(record)]
     yield "Kept until", [text(record.told, "until")]
 
 
 def _note(step: Step) -> str:
-    return "; ".join(filter(None, (step.note, grants(step.wanted) if step.action in WRITING else "")))
+    return "; ".join(
+        filter(None, (step.note, grants(step.wanted) if step.action in WRITING else ""))
+    )
 
 
 def _show(terminal: Terminal, steps: Sequence[Step]) -> None:
     rows = [
-        (each.action.value if each.action in WRITING else yellow(each.action.value), each.place.words, _note(each))
+        (
+            each.action.value if each.action in WRITING else yellow(each.action.value),
+            each.place.words,
+            _note(each),
+        )
         for each in steps
         if each.action is not Action.NOTHING
     ]
@@ -196,12 +291,15 @@ def _ask(terminal: Terminal, question: str, steps: Sequence[Step], wishes: Wishe
     powerful = [
         each.place.words
         for each in steps
-        if each.action in WRITING and each.changes[-1].entry.username and is_privileged(each.place, each.wanted)
+        if each.action in WRITING
+        and each.changes[-1].entry.username
+        and is_privileged(each.place, each.wanted)
     ]
     # The webhook cannot always tell the API server from an agent that makes up a change
     # (docs/undo.md, Limits).
     if powerful and not wishes.privileged:
         terminal.say(
-            yellow(f"These give power over the cluster or a node: {', '.join(powerful)}."), f" To read one: {program()} changes NAME"
+            yellow(f"These give power over the cluster or a node: {', '.join(powerful)}."),
+            f" To read one: {program()} changes NAME",
         )
         agree(terminal, "Do you know them as yours?", "--privileged")

@@ -17,7 +17,14 @@ from countersign.history.kinds import CLAIMS, is_custom
 from countersign.history.plan import Action, Change, Step, uid_of
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_UNDO, ANNOTATION_UNDONE, ANNOTATION_UNUSED, LABEL_KEPT, OWN_WORK
+from countersign.resources.names import (
+    ANNOTATION_DISCARD,
+    ANNOTATION_UNDO,
+    ANNOTATION_UNDONE,
+    ANNOTATION_UNUSED,
+    LABEL_KEPT,
+    OWN_WORK,
+)
 from countersign.reviewing.change_requests import name_of
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.terminal import Terminal
@@ -29,14 +36,31 @@ def volume_of(claim: JsonObject) -> str:
 
 def keeper_of(kept: Sequence[Record], claim: Step) -> Record | None:
     """The newest record that keeps the claim's old volume."""
-    keeping = (each for each in kept if {ANNOTATION_UNUSED, ANNOTATION_DISCARD}.isdisjoint(each.annotations))
+    keeping = (
+        each
+        for each in kept
+        if {ANNOTATION_UNUSED, ANNOTATION_DISCARD}.isdisjoint(each.annotations)
+    )
     return next(
-        (each for each in keeping if any(text(held, "name") == volume_of(claim.wanted) for held in items(each.told, "volumes"))), None
+        (
+            each
+            for each in keeping
+            if any(
+                text(held, "name") == volume_of(claim.wanted)
+                for held in items(each.told, "volumes")
+            )
+        ),
+        None,
     )
 
 
 def bring_claims(
-    cluster: Cluster, terminal: Terminal, restorer: Restorer, kept: Sequence[Record], claims: Sequence[Step], namespaces: Mapping[str, str]
+    cluster: Cluster,
+    terminal: Terminal,
+    restorer: Restorer,
+    kept: Sequence[Record],
+    claims: Sequence[Step],
+    namespaces: Mapping[str, str],
 ) -> None:
     """Create the claims, and wait until each has its old volume.
 
@@ -44,16 +68,28 @@ def bring_claims(
 
     The operator frees the volumes first, since earlier claims would take longer.
     """
-    restorer.run(each for each in claims if each.action is Action.FINISH or not (volume_of(each.wanted) or each.live))
+    restorer.run(
+        each
+        for each in claims
+        if each.action is Action.FINISH or not (volume_of(each.wanted) or each.live)
+    )
     claims = [each for each in claims if volume_of(each.wanted) not in ("", volume_of(each.live))]
-    known = set(map(name_of, present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))))
+    known = set(
+        map(
+            name_of,
+            present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims)),
+        )
+    )
     keepers: dict[str, Record] = {}
     for claim in claims:
         old, record = volume_of(claim.wanted), keeper_of(kept, claim)
         if old not in known:
             restorer.fail(claim.place, "Its volume is gone, and its data with it.")
         elif record is None:
-            restorer.fail(claim.place, f"Its volume {old} is there, but Countersign does not keep it. Bind a claim to it by hand.")
+            restorer.fail(
+                claim.place,
+                f"Its volume {old} is there, but Countersign does not keep it. Bind a claim to it by hand.",
+            )
         elif volume_of(claim.live):
             restorer.fail(
                 claim.place,
@@ -78,7 +114,10 @@ def bring_claims(
     # Otherwise the operator would take the volume of a claim that was just deleted for one that is
     # back.
     until(
-        terminal, lambda: all(text(each, "status", "phase") != "Bound" for each in taken()), "Kubernetes has released the volumes", remedy
+        terminal,
+        lambda: all(text(each, "status", "phase") != "Bound" for each in taken()),
+        "Kubernetes has released the volumes",
+        remedy,
     )
     for record in keepers.values():
         give(cluster, record, namespaces)
@@ -95,27 +134,47 @@ def bring_claims(
 
 def give(cluster: Cluster, record: Record, namespaces: Mapping[str, str]) -> None:
     """Tell the operator which namespaces get the data."""
-    uids = [namespaces[name] for name in record.namespaces if name in namespaces] or [text(record.target, "uid")]
+    uids = [namespaces[name] for name in record.namespaces if name in namespaces] or [
+        text(record.target, "uid")
+    ]
     mark(cluster, record, {ANNOTATION_UNDO: ",".join(uids), ANNOTATION_UNDONE: None})
 
 
-def put_claims_aside(cluster: Cluster, terminal: Terminal, restorer: Restorer, kept: Sequence[Record], steps: Sequence[Step]) -> None:
+def put_claims_aside(
+    cluster: Cluster,
+    terminal: Terminal,
+    restorer: Restorer,
+    kept: Sequence[Record],
+    steps: Sequence[Step],
+) -> None:
     """Delete the new claims that have the names of old ones, and the workloads on them.
 
     Their volumes stay. Raises CountersignError.
     """
-    claims = [each for each in steps if each.place.kind == CLAIMS and each.action is Action.REPLACE and keeper_of(kept, each)]
-    known = set(map(name_of, present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims))))
+    claims = [
+        each
+        for each in steps
+        if each.place.kind == CLAIMS and each.action is Action.REPLACE and keeper_of(kept, each)
+    ]
+    known = set(
+        map(
+            name_of,
+            present(cluster, "persistentvolumes", (volume_of(each.wanted) for each in claims)),
+        )
+    )
     claims = [each for each in claims if volume_of(each.wanted) in known]
     users = [
         each
         for each in steps
-        if each.wanted and each.place.group == "apps" and any(uses(each.live, claim.place.called) for claim in claims)
+        if each.wanted
+        and each.place.group == "apps"
+        and any(uses(each.live, claim.place.called) for claim in claims)
     ]
     for user in users:
         if (
             uid_of(user.live) == uid_of(user.wanted)
-            or text(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete"
+            or text(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+            == "Delete"
         ):
             raise CountersignError(
                 f"{user.place.words} uses a claim that is to be replaced, and is not safe to delete. Delete it yourself, without its claims. Then run the same line again."
@@ -127,8 +186,12 @@ def put_claims_aside(cluster: Cluster, terminal: Terminal, restorer: Restorer, k
                 "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {LABEL_KEPT: None}},
                 "spec": {"persistentVolumeReclaimPolicy": "Retain"},
             }
-            cluster.text("patch", "persistentvolume", volume, "--type=merge", f"--patch={json.dumps(patch)}")
-            terminal.say(f"The newer data of claim {claim.place.called} stays in the volume {volume}, on Retain.")
+            cluster.text(
+                "patch", "persistentvolume", volume, "--type=merge", f"--patch={json.dumps(patch)}"
+            )
+            terminal.say(
+                f"The newer data of claim {claim.place.called} stays in the volume {volume}, on Retain."
+            )
     for each in (*users, *claims):
         restorer.remove(each)
 
@@ -141,24 +204,43 @@ def uses(document: JsonObject, claim: str) -> bool:
     if namespace != text(document, "metadata", "namespace"):
         return False
     spec = mapping(document, "spec", "jobTemplate", "spec") or mapping(document, "spec")
-    mounted = (text(each, "persistentVolumeClaim", "claimName") for each in items(spec, "template", "spec", "volumes"))
+    mounted = (
+        text(each, "persistentVolumeClaim", "claimName")
+        for each in items(spec, "template", "spec", "volumes")
+    )
     stem, _, number = name.rpartition("-")
-    made = number.isdecimal() and any(stem == f"{name_of(each)}-{name_of(document)}" for each in items(spec, "volumeClaimTemplates"))
+    made = number.isdecimal() and any(
+        stem == f"{name_of(each)}-{name_of(document)}"
+        for each in items(spec, "volumeClaimTemplates")
+    )
     # Databases' operators put the name of their object into the names of its claims.
     return (
-        name in mounted or made or (is_custom(text(document, "apiVersion").rpartition("/")[0]) and f"-{name_of(document)}-" in f"-{name}-")
+        name in mounted
+        or made
+        or (
+            is_custom(text(document, "apiVersion").rpartition("/")[0])
+            and f"-{name_of(document)}-" in f"-{name}-"
+        )
     )
 
 
-def needed_first(kept: Sequence[Record], volumes: Mapping[str, JsonObject], steps: Sequence[Step]) -> list[Change]:
+def needed_first(
+    kept: Sequence[Record], volumes: Mapping[str, JsonObject], steps: Sequence[Step]
+) -> list[Change]:
     """The deleted claims that the steps need, and that are not among them: each from the newest
     record that keeps its volume.
     """
     found: dict[Place, Change] = {}
-    own, coming = {each.place for each in steps}, [each for each in steps if each.action is Action.BRING_BACK]
+    own, coming = (
+        {each.place for each in steps},
+        [each for each in steps if each.action is Action.BRING_BACK],
+    )
     for record in (each for each in reversed(kept) if has_released(each, volumes)):
         for claim in record.copies():
-            place, phase = claim.entry.place, text(volumes.get(volume_of(claim.body["object"])), "status", "phase")
+            place, phase = (
+                claim.entry.place,
+                text(volumes.get(volume_of(claim.body["object"])), "status", "phase"),
+            )
             if (
                 phase not in ("", "Bound")
                 and place not in own

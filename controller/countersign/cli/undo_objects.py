@@ -23,7 +23,15 @@ _ATTEMPTS: Final = 5
 # Until the status is back: Strimzi would give the cluster a new ID.
 _PAUSED: Final = "strimzi.io/pause-reconciliation"
 _RUNNING: Final = ("apps", "batch")
-_MADE_ANEW: Final = ("secrets", "configmaps", "services", f"rolebindings.{RBAC}", "deployments.apps", "daemonsets.apps", "jobs.batch")
+_MADE_ANEW: Final = (
+    "secrets",
+    "configmaps",
+    "services",
+    f"rolebindings.{RBAC}",
+    "deployments.apps",
+    "daemonsets.apps",
+    "jobs.batch",
+)
 """If a field of these is immutable, `--replace` deletes the object first."""
 
 
@@ -40,7 +48,11 @@ def _wave(step: Step) -> int:
     if place.group in _RUNNING or place.kind == "replicationcontrollers":
         return 4
     return (
-        3 if is_custom(place.group) else 2 if place.resource.endswith("rolebindings") or text(step.wanted, "type").endswith("-token") else 1
+        3
+        if is_custom(place.group)
+        else 2
+        if place.resource.endswith("rolebindings") or text(step.wanted, "type").endswith("-token")
+        else 1
     )
 
 
@@ -50,7 +62,9 @@ class Restorer:
     `replace`: whether it may delete an object that it cannot change.
     """
 
-    def __init__(self, cluster: Cluster, terminal: Terminal, steps: Sequence[Step], *, replace: bool) -> None:
+    def __init__(
+        self, cluster: Cluster, terminal: Terminal, steps: Sequence[Step], *, replace: bool
+    ) -> None:
         self._cluster = cluster
         self._terminal = terminal
         self._replace = replace
@@ -93,24 +107,41 @@ class Restorer:
                 return
             written = self._write(step)
             self._uids[uid_of(step.wanted)] = uid_of(written)
-            self._written.append((step, written if step.action is Action.CHANGE_BACK else self._with_status(step, written)))
+            self._written.append(
+                (
+                    step,
+                    written
+                    if step.action is Action.CHANGE_BACK
+                    else self._with_status(step, written),
+                )
+            )
         except KubectlError as error:
-            if "(AlreadyExists)" in error.answer and items(step.wanted, "metadata", "ownerReferences"):
+            if "(AlreadyExists)" in error.answer and items(
+                step.wanted, "metadata", "ownerReferences"
+            ):
                 self._terminal.say(f"{step.place.words}: its owner has made it again.")
             else:
-                self.fail(step.place, error.answer.splitlines()[-1] if error.not_permitted else str(error))
+                self.fail(
+                    step.place, error.answer.splitlines()[-1] if error.not_permitted else str(error)
+                )
 
     def _write(self, step: Step) -> JsonObject:
         if step.action is Action.CHANGE_BACK:
-            return self._update(step.place, step.live, lambda live: step_for(step.changes, live).wanted or live)
+            return self._update(
+                step.place, step.live, lambda live: step_for(step.changes, live).wanted or live
+            )
         if step.action is Action.REPLACE:
             try:
-                return self._update(step.place, step.live, partial(_replaced, step, aside=self._replace))
+                return self._update(
+                    step.place, step.live, partial(_replaced, step, aside=self._replace)
+                )
             except KubectlError as error:
                 if " is invalid" not in error.answer or step.place.kind not in _MADE_ANEW:
                     raise
                 if not self._replace:
-                    raise KubectlError("The new object of this name cannot be changed that far. --replace deletes it first.") from None
+                    raise KubectlError(
+                        "The new object of this name cannot be changed that far. --replace deletes it first."
+                    ) from None
                 self.remove(step)
         return step.live if step.action is Action.FINISH else self._create(step)
 
@@ -125,8 +156,15 @@ class Restorer:
         except KubectlError as error:
             if _TAKEN in error.answer:
                 return self._create_elsewhere(step.place, made)
-            if error.conflict and (step.place.kind, step.place.name) == ("serviceaccounts", "default"):
-                return self._update(step.place, get(self._cluster, step.place.path), partial(_replaced, step, aside=False))
+            if error.conflict and (step.place.kind, step.place.name) == (
+                "serviceaccounts",
+                "default",
+            ):
+                return self._update(
+                    step.place,
+                    get(self._cluster, step.place.path),
+                    partial(_replaced, step, aside=False),
+                )
             raise
 
     def _post(self, place: Place, document: JsonObject) -> JsonObject:
@@ -139,7 +177,10 @@ class Restorer:
         It keeps what is still free.
         """
         address: Json = {"clusterIP": None, "clusterIPs": None}
-        ports = {"ports": [{**port, "nodePort": None} for port in items(service, "spec", "ports")], "healthCheckNodePort": None}
+        ports = {
+            "ports": [{**port, "nodePort": None} for port in items(service, "spec", "ports")],
+            "healthCheckNodePort": None,
+        }
         for what, changed in (
             ("a new cluster IP", address),
             ("new node ports", ports),
@@ -151,7 +192,9 @@ class Restorer:
                 if _TAKEN not in error.answer:
                     raise
             else:
-                self._terminal.say(f"service/{place.name} has {what}, since another Service has the old.")
+                self._terminal.say(
+                    f"service/{place.name} has {what}, since another Service has the old."
+                )
                 return made
         raise KubectlError("Other Services have its addresses.")
 
@@ -167,15 +210,24 @@ class Restorer:
         Under an owner that is gone, the garbage collector would delete the object again.
         """
         return [
-            {**each, "uid": uid} for each in items(step.wanted, "metadata", "ownerReferences") if (uid := self._owner(step.place, each))
+            {**each, "uid": uid}
+            for each in items(step.wanted, "metadata", "ownerReferences")
+            if (uid := self._owner(step.place, each))
         ]
 
     def _owner(self, place: Place, reference: JsonObject) -> str:
         if (old := text(reference, "uid")) not in self._uids:
-            kind = f"{text(reference, 'kind')}.{text(reference, 'apiVersion').rpartition('/')[0]}".rstrip(".")
+            kind = f"{text(reference, 'kind')}.{text(reference, 'apiVersion').rpartition('/')[0]}".rstrip(
+                "."
+            )
             try:
                 found = self._cluster.text(
-                    "get", f"--namespace={place.namespace}", "-o=jsonpath={.metadata.uid}", "--", kind, text(reference, "name")
+                    "get",
+                    f"--namespace={place.namespace}",
+                    "-o=jsonpath={.metadata.uid}",
+                    "--",
+                    kind,
+                    text(reference, "name"),
                 )
             except KubectlError:
                 found = ""
@@ -190,9 +242,18 @@ class Restorer:
         def managed(live: Json) -> Json:
             known = [*items(live, "metadata", "managedFields")]
             if step.action is not Action.CHANGE_BACK:
-                known += [each for each in items(step.wanted, "metadata", "managedFields") if text(each, "subresource") != "status"]
-            managers = {tuple(text(each, key) for key in ("manager", "operation", "subresource")): each for each in known}
-            live["metadata"]["managedFields"] = [each for key, each in managers.items() if key[0] != MANAGER] or [{}]
+                known += [
+                    each
+                    for each in items(step.wanted, "metadata", "managedFields")
+                    if text(each, "subresource") != "status"
+                ]
+            managers = {
+                tuple(text(each, key) for key in ("manager", "operation", "subresource")): each
+                for each in known
+            }
+            live["metadata"]["managedFields"] = [
+                each for key, each in managers.items() if key[0] != MANAGER
+            ] or [{}]
             live["metadata"].get("labels", {}).pop(LABEL_ASIDE, None)
             if _PAUSED not in strings(step.wanted, "metadata", "annotations"):
                 live["metadata"].get("annotations", {}).pop(_PAUSED, None)
@@ -203,18 +264,33 @@ class Restorer:
             return live
 
         try:
-            if step.action is not Action.CHANGE_BACK and self._owners(step) and not items(written, "metadata", "ownerReferences"):
+            if (
+                step.action is not Action.CHANGE_BACK
+                and self._owners(step)
+                and not items(written, "metadata", "ownerReferences")
+            ):
                 written = self._update(step.place, written, owned)
             self._update(step.place, written, managed)
         except KubectlError as error:
             self.failed.add(step.place)
-            self._terminal.say(yellow(f"Back, but not under its old owner or field managers: {step.place.words}."), f" {error}")
+            self._terminal.say(
+                yellow(f"Back, but not under its old owner or field managers: {step.place.words}."),
+                f" {error}",
+            )
 
-    def _update(self, place: Place, live: JsonObject, change: Callable[[Json], JsonObject], subresource: str = "") -> JsonObject:
+    def _update(
+        self,
+        place: Place,
+        live: JsonObject,
+        change: Callable[[Json], JsonObject],
+        subresource: str = "",
+    ) -> JsonObject:
         """Controllers write at the same time: after a conflict, change their version."""
         for _ in range(_ATTEMPTS):
             try:
-                answer: JsonObject = self._cluster.raw("replace", place.path + subresource + _AS_US, change(deepcopy(dict(live))))
+                answer: JsonObject = self._cluster.raw(
+                    "replace", place.path + subresource + _AS_US, change(deepcopy(dict(live)))
+                )
             except KubectlError as error:
                 if not error.conflict:
                     raise
@@ -233,7 +309,11 @@ def _replaced(step: Step, live: Json, *, aside: bool) -> Json:
     """The old contents in the live object."""
     made = manifest(step.place, step.wanted)
     for member in ("labels", "annotations"):
-        ours = {key: value for key, value in strings(live, "metadata", member).items() if is_our_mark(key)}
+        ours = {
+            key: value
+            for key, value in strings(live, "metadata", member).items()
+            if is_our_mark(key)
+        }
         live["metadata"][member] = strings(made, "metadata", member) | ours
     made["metadata"] = live["metadata"]
     if step.place.kind == "services":  # nobody can change its address

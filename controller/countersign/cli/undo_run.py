@@ -45,16 +45,36 @@ def wait_for_the_end(cluster: Cluster, terminal: Terminal, record: Record) -> No
 
     Raises CountersignError.
     """
-    uid, claims = text(record.target, "uid"), [each.entry.place for each in record.copies() if each.entry.place.kind == CLAIMS]
+    uid, claims = (
+        text(record.target, "uid"),
+        [each.entry.place for each in record.copies() if each.entry.place.kind == CLAIMS],
+    )
     if record.resource == CLAIMS:
-        _check_unused(cluster, [place for place, each in look(cluster, claims).items() if each and is_ending(each)])
+        _check_unused(
+            cluster,
+            [place for place, each in look(cluster, claims).items() if each and is_ending(each)],
+        )
 
     def is_over() -> bool:
-        target = present(cluster, record.resource, [text(record.target, "name")], text(record.target, "namespace"))
-        namespaces, left = present(cluster, "namespaces", record.namespaces), list(filter(None, look(cluster, claims).values()))
-        owners = {text(owner, "uid") for claim in left for owner in items(claim, "metadata", "ownerReferences")}
+        target = present(
+            cluster,
+            record.resource,
+            [text(record.target, "name")],
+            text(record.target, "namespace"),
+        )
+        namespaces, left = (
+            present(cluster, "namespaces", record.namespaces),
+            list(filter(None, look(cluster, claims).values())),
+        )
+        owners = {
+            text(owner, "uid")
+            for claim in left
+            for owner in items(claim, "metadata", "ownerReferences")
+        }
         # Shortly after its owner is gone, the garbage collector deletes a claim.
-        return not any(map(is_ending, [*target, *namespaces, *left])) and (uid in map(uid_of, target) or uid not in owners)
+        return not any(map(is_ending, [*target, *namespaces, *left])) and (
+            uid in map(uid_of, target) or uid not in owners
+        )
 
     until(terminal, is_over, f"the deletion of {record.words} is complete", _AGAIN)
 
@@ -64,7 +84,8 @@ def _check_unused(cluster: Cluster, claims: Iterable[Place]) -> None:
     for claim in claims:
         for pod in everything(cluster, claim._replace(resource="pods").collection):
             if not is_ending(pod) and any(
-                text(each, "persistentVolumeClaim", "claimName") == claim.name for each in items(pod, "spec", "volumes")
+                text(each, "persistentVolumeClaim", "claimName") == claim.name
+                for each in items(pod, "spec", "volumes")
             ):
                 raise CountersignError(
                     f"The data is safe, and the pod {name_of(pod)} still uses it. Kubernetes cannot stop the deletion of claim {claim.called}. "
@@ -75,7 +96,14 @@ def _check_unused(cluster: Cluster, claims: Iterable[Place]) -> None:
 class Run:
     """`kept`: all records, the newest first. The methods raise CountersignError."""
 
-    def __init__(self, cluster: Cluster, terminal: Terminal, kept: Sequence[Record], wishes: Wishes, now: datetime) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        terminal: Terminal,
+        kept: Sequence[Record],
+        wishes: Wishes,
+        now: datetime,
+    ) -> None:
         self._cluster = cluster
         self._terminal = terminal
         self._kept = kept
@@ -94,64 +122,131 @@ class Run:
         namespaces = self._namespaces(restorer, steps, signed)
         for record in signed:
             give(cluster, record, namespaces)
-        touched = {*namespaces.values(), *(uid_of(each.live) for each in steps if each.action in WRITING)}
+        touched = {
+            *namespaces.values(),
+            *(uid_of(each.live) for each in steps if each.action in WRITING),
+        }
         revoke(
             cluster,
             terminal,
-            [each for each in self._kept if text(each.target, "uid") in touched and not each.name.startswith(OWN_WORK)],
+            [
+                each
+                for each in self._kept
+                if text(each.target, "uid") in touched and not each.name.startswith(OWN_WORK)
+            ],
             self._now,
         )
-        steps = [each for each in steps if each.place.kind != "namespaces" or each.action is not Action.BRING_BACK]
+        steps = [
+            each
+            for each in steps
+            if each.place.kind != "namespaces" or each.action is not Action.BRING_BACK
+        ]
         if any(each.place.kind == CLAIMS and each.action is Action.REPLACE for each in steps):
             put_claims_aside(cluster, terminal, restorer, self._kept, steps)
-            steps = self._when_gone(self.plan([change for each in steps for change in each.changes]))
-        claims = {each.place: each for each in steps if each.place.kind == CLAIMS and each.wanted and each.action is not Action.CHANGE_BACK}
+            steps = self._when_gone(
+                self.plan([change for each in steps for change in each.changes])
+            )
+        claims = {
+            each.place: each
+            for each in steps
+            if each.place.kind == CLAIMS and each.wanted and each.action is not Action.CHANGE_BACK
+        }
         bring_claims(cluster, terminal, restorer, self._kept, list(claims.values()), namespaces)
         lacking = [place.called for place in restorer.failed]
         steps = [each for each in steps if each.place not in claims]
         for step in steps:
             if step.action is Action.CANNOT:
                 restorer.fail(step.place, f"{step.note[:1].upper()}{step.note[1:]}.")
-            elif step.action is Action.BRING_BACK and (needed := sorted(claim for claim in lacking if uses(step.wanted, claim))):
-                restorer.fail(step.place, f"It is not started, since it would run without the data of claim {', '.join(needed)}.")
-        restorer.run([each for each in steps if each.action in WRITING and each.place not in restorer.failed])
+            elif step.action is Action.BRING_BACK and (
+                needed := sorted(claim for claim in lacking if uses(step.wanted, claim))
+            ):
+                restorer.fail(
+                    step.place,
+                    f"It is not started, since it would run without the data of claim {', '.join(needed)}.",
+                )
+        restorer.run(
+            [each for each in steps if each.action in WRITING and each.place not in restorer.failed]
+        )
         restorer.finish()
         if others := [each.place.words for each in steps if each.action is Action.DIFFERS]:
-            terminal.say(yellow(f"Not changed, since they already exist: {', '.join(others)}."), " --replace puts them aside.")
+            terminal.say(
+                yellow(f"Not changed, since they already exist: {', '.join(others)}."),
+                " --replace puts them aside.",
+            )
         return not restorer.failed
 
     def _when_gone(self, steps: Sequence[Step]) -> list[Step]:
         """The steps, once the objects that are being deleted have given up their names."""
         ending = {each.place for each in steps if each.action is Action.BRING_BACK and each.live}
         what = f"the deletion of {', '.join(sorted(each.words for each in ending))} is complete"
-        until(self._terminal, lambda: not any(each and is_ending(each) for each in look(self._cluster, ending).values()), what, _AGAIN)
+        until(
+            self._terminal,
+            lambda: (
+                not any(each and is_ending(each) for each in look(self._cluster, ending).values())
+            ),
+            what,
+            _AGAIN,
+        )
         return [each._replace(live={}) if each.place in ending else each for each in steps]
 
-    def _namespaces(self, restorer: Restorer, steps: Sequence[Step], signed: Sequence[Record]) -> dict[str, str]:
+    def _namespaces(
+        self, restorer: Restorer, steps: Sequence[Step], signed: Sequence[Record]
+    ) -> dict[str, str]:
         """The UIDs of the namespaces that get something back, by name.
 
         Those that are missing are created.
         """
         coming = [each for each in steps if each.action in (*WRITING, Action.DIFFERS)]
-        names = {each.place.home for each in coming} | {name for each in signed for name in each.namespaces}
+        names = {each.place.home for each in coming} | {
+            name for each in signed for name in each.namespaces
+        }
         places = [Place("", "v1", "namespaces", "", name) for name in sorted(names) if name]
         found, own = look(self._cluster, places), {each.place: each for each in coming}
         for place, there in found.items():
             if there and not (self._wishes.into_existing or self._wishes.replace):
-                self._check_same(there, [each for each in coming if each.place.namespace == place.name])
+                self._check_same(
+                    there, [each for each in coming if each.place.namespace == place.name]
+                )
         bare = {"apiVersion": "v1", "kind": "Namespace"}
-        restorer.run(own.get(place) or Step(Action.BRING_BACK, place, (), bare, {}) for place in places if not found[place])
+        restorer.run(
+            own.get(place) or Step(Action.BRING_BACK, place, (), bare, {})
+            for place in places
+            if not found[place]
+        )
         if restorer.failed:
-            raise CountersignError("Nothing else can come back without its namespace. Mend the cause, then run the same line again.")
-        return {place.name: uid_of(found[place] or get(self._cluster, place.path)) for place in places}
+            raise CountersignError(
+                "Nothing else can come back without its namespace. Mend the cause, then run the same line again."
+            )
+        return {
+            place.name: uid_of(found[place] or get(self._cluster, place.path)) for place in places
+        }
 
     def _check_same(self, namespace: JsonObject, steps: Sequence[Step]) -> None:
         """Ask before data goes into a namespace that somebody has created since."""
-        uid, created = uid_of(namespace), parse_time(text(namespace, "metadata", "creationTimestamp"))
+        uid, created = (
+            uid_of(namespace),
+            parse_time(text(namespace, "metadata", "creationTimestamp")),
+        )
         # A copy in a record names no UID of its namespace.
         targets = {each.name: text(each.target, "uid") for each in self._kept if each.is_namespace}
-        before = [(entry.namespace_uid or targets.get(entry.name), entry.at) for entry in (each.changes[-1].entry for each in steps)]
-        if any(old != uid if old else created > at for old, at in before) and not any(uid in each.given_to for each in self._kept):
-            maker = text(namespace, "metadata", "annotations", ANNOTATION_CREATED_BY).removeprefix(PERSON) or "Somebody"
-            self._terminal.say(yellow(f"{maker} has created a new namespace {name_of(namespace)}, {in_one_unit(self._now - created)} ago."))
-            agree(self._terminal, "People who use it get this data. Put it there?", "--into-existing")
+        before = [
+            (entry.namespace_uid or targets.get(entry.name), entry.at)
+            for entry in (each.changes[-1].entry for each in steps)
+        ]
+        if any(old != uid if old else created > at for old, at in before) and not any(
+            uid in each.given_to for each in self._kept
+        ):
+            maker = (
+                text(namespace, "metadata", "annotations", ANNOTATION_CREATED_BY).removeprefix(
+                    PERSON
+                )
+                or "Somebody"
+            )
+            self._terminal.say(
+                yellow(
+                    f"{maker} has created a new namespace {name_of(namespace)}, {in_one_unit(self._now - created)} ago."
+                )
+            )
+            agree(
+                self._terminal, "People who use it get this data. Put it there?", "--into-existing"
+            )

@@ -32,20 +32,44 @@ _REJECT_EXAMPLES: Final = """\
 
 
 def approve_command(arguments: Sequence[str]) -> int:
-    return _command(ReviewerVerdict.APPROVE, "Read change requests, and sign that they may happen.", _APPROVE_EXAMPLES, arguments)
+    return _command(
+        ReviewerVerdict.APPROVE,
+        "Read change requests, and sign that they may happen.",
+        _APPROVE_EXAMPLES,
+        arguments,
+    )
 
 
 def reject_command(arguments: Sequence[str]) -> int:
-    return _command(ReviewerVerdict.REJECT, "Sign that changes must not happen. One rejection ends a request.", _REJECT_EXAMPLES, arguments)
+    return _command(
+        ReviewerVerdict.REJECT,
+        "Sign that changes must not happen. One rejection ends a request.",
+        _REJECT_EXAMPLES,
+        arguments,
+    )
 
 
-def _command(verdict: ReviewerVerdict, description: str, examples: str, arguments: Sequence[str]) -> int:
+def _command(
+    verdict: ReviewerVerdict, description: str, examples: str, arguments: Sequence[str]
+) -> int:
     parser = command_parser(verdict.lower(), description, examples)
-    parser.add_argument("names", nargs="+", metavar="NAME", help="a change request, or a part of its name")
-    parser.add_argument("--comment", default="", metavar="TEXT", help="why; the agent can read it, too")
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+    )
+    parser.add_argument(
+        "--comment", default="", metavar="TEXT", help="why; the agent can read it, too"
+    )
     parser.add_argument("--key", type=Path, metavar="FILE", help="sign with this SSH key")
     options = parser.parse_args(arguments)
-    return sign_all(verdict, options.names, kubectl_of(options), Terminal(), SystemClock().now(), comment=options.comment, key=options.key)
+    return sign_all(
+        verdict,
+        options.names,
+        kubectl_of(options),
+        Terminal(),
+        SystemClock().now(),
+        comment=options.comment,
+        key=options.key,
+    )
 
 
 def sign_all(
@@ -85,7 +109,9 @@ def sign_all(
             f"The key {key} does not count for {name_of(reviewer)}. Registered: {listed(reviewer, verdict)}.\n"
             "Leave out --key to sign with a registered key. A platform engineer can register another."
         )
-    signing = Signing(verdict, cluster, terminal, now, reviewer, OwnKeys(usable, own.unread), comment, patience)
+    signing = Signing(
+        verdict, cluster, terminal, now, reviewer, OwnKeys(usable, own.unread), comment, patience
+    )
     return signing.all_of(requests)
 
 
@@ -95,11 +121,20 @@ def _load_parser() -> None:
     from countersign.signatures import statement, statement_list  # noqa: F401, PLC0415  # only to load it
 
 
-def _registered(keys: Sequence[OwnKey], registered: Sequence[JsonObject], now: datetime) -> list[OwnKey]:
+def _registered(
+    keys: Sequence[OwnKey], registered: Sequence[JsonObject], now: datetime
+) -> list[OwnKey]:
     """Those of the keys that are registered, and count now.
 
     Those that can sign here come first, and of these the hardware keys.
     """
-    valid = [key for key in registered if text(key, "notAfter") > render_time(now) or not text(key, "notAfter")]
+    valid = [
+        key
+        for key in registered
+        if text(key, "notAfter") > render_time(now) or not text(key, "notAfter")
+    ]
     data = {data_of(text(key, "publicKey")) for key in valid}
-    return sorted([key for key in keys if key.data in data], key=lambda key: (not key.can_sign, not key.is_hardware))
+    return sorted(
+        [key for key in keys if key.data in data],
+        key=lambda key: (not key.can_sign, not key.is_hardware),
+    )

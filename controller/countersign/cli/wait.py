@@ -47,22 +47,44 @@ Exit status: the command's; 75 if the request ended unsigned, 77 if a human reje
 
 def wait_command(arguments: Sequence[str]) -> int:
     own, command = divided(arguments)
-    parser = command_parser("wait", "Wait until people have decided on a refused command, then send it once.", _EXAMPLES)
+    parser = command_parser(
+        "wait", "Wait until people have decided on a refused command, then send it once.", _EXAMPLES
+    )
     parser.usage = f"{parser.prog} NAME... [-- COMMAND]"
-    parser.add_argument("names", nargs="+", metavar="NAME", help="a change request, as the refusal names it")
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, as the refusal names it"
+    )
     options, _ = parser.parse_known_args(own)
     if others := [name for name in options.names if not _NAME.search(name)]:
         if others[0] == options.names[0]:
-            raise CountersignError(f"{others[0]!a} is no change request. Give the whole name, as the refusal says it.")
+            raise CountersignError(
+                f"{others[0]!a} is no change request. Give the whole name, as the refusal says it."
+            )
         ask_for_dashes(parser, own, others[0])
     parser.parse_args(own)  # refuses unknown flags
     names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
     terminal = Terminal(sys.stderr)
-    work = partial(wait, kubectl_of(options), names, command, terminal, SystemClock(), progress=sys.stderr.isatty())
+    work = partial(
+        wait,
+        kubectl_of(options),
+        names,
+        command,
+        terminal,
+        SystemClock(),
+        progress=sys.stderr.isatty(),
+    )
     return once([*sorted(names), "--", *command], work, terminal.say) if command else work()
 
 
-def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool) -> int:
+def wait(
+    cluster: Cluster,
+    names: Sequence[str],
+    command: Sequence[str],
+    terminal: Terminal,
+    clock: Clock,
+    *,
+    progress: bool,
+) -> int:
     """The exit status. `progress`: whether somebody watches.
 
     Raises CountersignError, without having sent the command.
@@ -71,11 +93,16 @@ def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], termina
     requests = _decided(cluster, names, terminal, clock, progress=progress)
     for request in requests:
         terminal.say(f"{name_of(request)}: {text(request, 'status', 'message')}")
-    status = max((_ENDS[Outcome(_outcome(request))] for request in requests if _has_failed(request)), default=0)
+    status = max(
+        (_ENDS[Outcome(_outcome(request))] for request in requests if _has_failed(request)),
+        default=0,
+    )
     if status and all(map(_is_overtaken, requests)):
         terminal.say("Nobody has said no. If you still need the change, send your command again.")
     elif status and command:
-        terminal.say("The command was not sent. Tell the person you work for, and do not try another way.")
+        terminal.say(
+            "The command was not sent. Tell the person you work for, and do not try another way."
+        )
     if status or not command:
         return status
     if all(_outcome(request) == Outcome.EXECUTED for request in requests):
@@ -86,7 +113,9 @@ def wait(cluster: Cluster, names: Sequence[str], command: Sequence[str], termina
     return child.run([path, *command[1:]], os.environ, lambda: math.inf, math.inf)
 
 
-def _decided(cluster: Cluster, names: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool) -> Sequence[JsonObject]:
+def _decided(
+    cluster: Cluster, names: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool
+) -> Sequence[JsonObject]:
     """The change requests, once people have decided on all, or one of them has failed.
 
     Raises KubectlError.
@@ -136,7 +165,9 @@ def _has_failed(request: JsonObject) -> bool:
 def _is_overtaken(request: JsonObject) -> bool:
     """Whether it ended because its target or the rules have changed."""
     reasons = {text(each, "reason") for each in items(request, "status", "conditions")}
-    return bool(reasons & {"NotNeeded", OUTDATED}) or text(request, "status", "message").startswith("The target was deleted")
+    return bool(reasons & {"NotNeeded", OUTDATED}) or text(request, "status", "message").startswith(
+        "The target was deleted"
+    )
 
 
 def _progress(request: JsonObject) -> str:
@@ -146,5 +177,7 @@ def _progress(request: JsonObject) -> str:
 
 def _is_late(requests: Sequence[JsonObject], clock: Clock) -> bool:
     """Whether one that waits should have ended by now."""
-    ends = [parse_time(text(request, "spec", "expiresAt")) for request in requests if _waits(request)]
+    ends = [
+        parse_time(text(request, "spec", "expiresAt")) for request in requests if _waits(request)
+    ]
     return bool(ends) and (clock.now() - min(ends)).total_seconds() > _LATE

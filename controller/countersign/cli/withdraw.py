@@ -22,8 +22,14 @@ _NO_RIGHT: Final = "You may not annotate change requests. Ask an administrator f
 
 
 def withdraw_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("withdraw", "End a change request that waits: your own, or one of an agent that you sponsor.", _EXAMPLES)
-    parser.add_argument("names", nargs="+", metavar="NAME", help="a change request, as the refusal names it")
+    parser = command_parser(
+        "withdraw",
+        "End a change request that waits: your own, or one of an agent that you sponsor.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, as the refusal names it"
+    )
     options = parser.parse_args(arguments)
     cluster, terminal = kubectl_of(options), Terminal(sys.stdout)
     username = text(cluster.read("auth", "whoami"), "status", "userInfo", "username")
@@ -36,8 +42,12 @@ def _withdraw(cluster: Cluster, name: str, username: str) -> str:
     """What to tell. Raises CountersignError."""
     request = cluster.read("get", f"{CHANGE_REQUESTS}/{name}")
     if outcome_of(request) == Outcome.APPROVED:
-        raise CountersignError(f"People have signed {name} already. Leave it unused, or ask a reviewer to reject it.")
-    if outcome_of(request) != Outcome.PENDING or text(request, "metadata", "annotations", ANNOTATION_WITHDRAWN):
+        raise CountersignError(
+            f"People have signed {name} already. Leave it unused, or ask a reviewer to reject it."
+        )
+    if outcome_of(request) != Outcome.PENDING or text(
+        request, "metadata", "annotations", ANNOTATION_WITHDRAWN
+    ):
         return f"{name} has ended already."
     try:
         cluster.text("annotate", f"{CHANGE_REQUESTS}/{name}", f"{ANNOTATION_WITHDRAWN}={username}")
@@ -45,5 +55,9 @@ def _withdraw(cluster: Cluster, name: str, username: str) -> str:
         if error.not_permitted:
             raise CountersignError(_NO_RIGHT) from error
         raise
-    by_agent = items(request, "spec", "requester", "agents") and username == text(request, "spec", "requester", "username")
-    return f"{name} is withdrawn." + (" For an hour, the agent should delete nothing there that others made." if by_agent else "")
+    by_agent = items(request, "spec", "requester", "agents") and username == text(
+        request, "spec", "requester", "username"
+    )
+    return f"{name} is withdrawn." + (
+        " For an hour, the agent should delete nothing there that others made." if by_agent else ""
+    )

@@ -42,7 +42,9 @@ class Informer:
     Call `follow` for each listener first, then `run` until cancelled.
     """
 
-    def __init__(self, api: Api, clock: Clock, *, stale_after: float, brought: Collection[str] = ()) -> None:
+    def __init__(
+        self, api: Api, clock: Clock, *, stale_after: float, brought: Collection[str] = ()
+    ) -> None:
         """`brought`: collections whose events kopf brings through `heard`.
 
         They are also listed periodically, to find missed events.
@@ -79,7 +81,9 @@ class Informer:
 
     def heard(self, path: str, event: str, document: JsonObject) -> None:
         """Take an event from kopf, unless a list has already shown a later state."""
-        if _number(text(document, "metadata", "resourceVersion")) > _number(self._known[path].get(_key(document), "")):
+        if _number(text(document, "metadata", "resourceVersion")) > _number(
+            self._known[path].get(_key(document), "")
+        ):
             self._overtaken[path].add(_key(document))
             self._tell(path, event, document)
 
@@ -173,7 +177,9 @@ class Informer:
         """Tell the listeners which objects are new or changed. Yields the key of each object."""
         for document in objects:
             yield (key := _key(document))
-            if key not in self._overtaken[path] and self._known[path].get(key) != text(document, "metadata", "resourceVersion"):
+            if key not in self._overtaken[path] and self._known[path].get(key) != text(
+                document, "metadata", "resourceVersion"
+            ):
                 self._tell(path, "MODIFIED", document)
 
     async def _watch(self, path: str) -> None:
@@ -183,7 +189,9 @@ class Informer:
             del self._versions[path]
             return
         begun = self._clock.monotonic()
-        watching = self._api.watch(path, resource_version=self._versions[path], seconds=seconds, accept=self._accept(path))
+        watching = self._api.watch(
+            path, resource_version=self._versions[path], seconds=seconds, accept=self._accept(path)
+        )
         # Close the watch at once, not when the garbage collector runs.
         async with aclosing(watching) as events:
             async for event in events:
@@ -202,7 +210,11 @@ class Informer:
         self._touch(path)
 
     def _accept(self, path: str, many: str = "") -> str:
-        return f"application/json;as=PartialObjectMetadata{many};g=meta.k8s.io;v=v1" if path in self._by_metadata else "application/json"
+        return (
+            f"application/json;as=PartialObjectMetadata{many};g=meta.k8s.io;v=v1"
+            if path in self._by_metadata
+            else "application/json"
+        )
 
     def _tell(self, path: str, event: str, document: JsonObject) -> None:
         for listener in self._listeners[path]:

@@ -42,7 +42,9 @@ class _Login(kopf.ConnectionInfo):
 class KopfEvents:
     """`run` until cancelled. `identity` names this process in kopf's log."""
 
-    def __init__(self, hearers: Hearers, *, api_server: str, ca_file: Path, token_file: Path, identity: str) -> None:
+    def __init__(
+        self, hearers: Hearers, *, api_server: str, ca_file: Path, token_file: Path, identity: str
+    ) -> None:
         self._hearers = hearers
         self._api_server = api_server
         self._ca_file = ca_file
@@ -89,10 +91,15 @@ class KopfEvents:
             )
 
         async def hand_on(*, event: Any, param: Any = None, **_: Any) -> None:
-            loop.call_soon_threadsafe(self._hearers.heard, param, event["type"] or "MODIFIED", event["object"])
+            loop.call_soon_threadsafe(
+                self._hearers.heard, param, event["type"] or "MODIFIED", event["object"]
+            )
 
         for path in self._hearers.brought:
-            group, version, plural = ["", *path.removeprefix("/api/").removeprefix("/apis/").split("/")][-3:]
+            group, version, plural = [
+                "",
+                *path.removeprefix("/api/").removeprefix("/apis/").split("/"),
+            ][-3:]
             kopf.on.event(group, version, plural, registry=registry, id=plural, param=path)(hand_on)
         return registry
 

@@ -56,7 +56,13 @@ class ApiLiveLook:
     taken from.
     """
 
-    def __init__(self, api: Api, memory: Callable[[], Snapshot], *, clock_ahead: Callable[[], timedelta] = timedelta) -> None:
+    def __init__(
+        self,
+        api: Api,
+        memory: Callable[[], Snapshot],
+        *,
+        clock_ahead: Callable[[], timedelta] = timedelta,
+    ) -> None:
         """`clock_ahead`: how far our clock is ahead of the API server's (negative: behind), by its
         last answer.
         """
@@ -75,25 +81,40 @@ class ApiLiveLook:
         except ExceptionGroup as errors:
             if errors.split((ApiError, CountersignError, TimeoutError))[1] is not None:
                 raise
-            raise UnableError(f"the live look at the cluster failed ({_first(errors)}).") from errors
+            raise UnableError(
+                f"the live look at the cluster failed ({_first(errors)})."
+            ) from errors
 
     async def _look(self, question: Question, timeout: float) -> Look:
         async with asyncio.timeout(timeout), asyncio.TaskGroup() as tasks:
             known = self._memory()
             identities = tasks.create_task(self._settings(_IDENTITIES, known.identities, timeout))
             reviewers = tasks.create_task(self._settings(_REVIEWERS, known.reviewers, timeout))
-            environments = tasks.create_task(self._settings(_ENVIRONMENTS, known.environments, timeout))
+            environments = tasks.create_task(
+                self._settings(_ENVIRONMENTS, known.environments, timeout)
+            )
             names = tuple(dict.fromkeys(question.requests))
             requests = [tasks.create_task(self._request(name, timeout)) for name in names]
             approvals = [tasks.create_task(self._approvals(name, timeout)) for name in names]
             namespace = tasks.create_task(self._namespace(question.namespace, timeout))
-            losses = {target: tasks.create_task(self._losses(target, timeout, makers=question.makers)) for target in question.losses}
+            losses = {
+                target: tasks.create_task(self._losses(target, timeout, makers=question.makers))
+                for target in question.losses
+            }
             records = tasks.create_task(self._records(timeout)) if question.all_requests else None
-            disks = tasks.create_task(self._disks(question.disks, timeout)) if question.disks else None
-            replaced = [tasks.create_task(self._deletions_before(target, timeout)) for target in question.replaced]
+            disks = (
+                tasks.create_task(self._disks(question.disks, timeout)) if question.disks else None
+            )
+            replaced = [
+                tasks.create_task(self._deletions_before(target, timeout))
+                for target in question.replaced
+            ]
         self._check_clock()
         live = namespace.result()
-        asked = {name: (request.result(), signed.result()) for name, request, signed in zip(names, requests, approvals, strict=True)}
+        asked = {
+            name: (request.result(), signed.result())
+            for name, request, signed in zip(names, requests, approvals, strict=True)
+        }
         for earlier in replaced:
             asked |= {request.meta.name: (request, signed) for request, signed in earlier.result()}
         snapshot = replace(
@@ -104,11 +125,21 @@ class ApiLiveLook:
             **(
                 records.result()
                 if records
-                else _overlay(known, asked, [request for request, _ in asked.values()], [signed for _, signed in asked.values()])
+                else _overlay(
+                    known,
+                    asked,
+                    [request for request, _ in asked.values()],
+                    [signed for _, signed in asked.values()],
+                )
             ),
             namespaces=_with_namespace(known.namespaces, question.namespace, live),
         )
-        return Look(snapshot, live, {target: task.result() for target, task in losses.items()}, disks.result() if disks else ())
+        return Look(
+            snapshot,
+            live,
+            {target: task.result() for target, task in losses.items()},
+            disks.result() if disks else (),
+        )
 
     def _check_clock(self) -> None:
         """Compare the two clocks: expiry depends on ours, and the times of signatures on the API
@@ -117,13 +148,17 @@ class ApiLiveLook:
         ahead = self._clock_ahead()
         if abs(ahead) > _APART:
             which = "ahead of" if ahead > timedelta() else "behind"
-            raise UnableError(f"its node's clock is {abs(ahead).total_seconds():.0f} s {which} the API server's; set it right (NTP).")
+            raise UnableError(
+                f"its node's clock is {abs(ahead).total_seconds():.0f} s {which} the API server's; set it right (NTP)."
+            )
 
     async def losses(self, target: Target, *, timeout: float) -> Losses:
         """Raises UnableError."""
         return await self._losses(target, timeout, cached=True)
 
-    async def _losses(self, target: Target, timeout: float, *, makers: bool = False, cached: bool = False) -> Losses:
+    async def _losses(
+        self, target: Target, timeout: float, *, makers: bool = False, cached: bool = False
+    ) -> Losses:
         """Raises UnableError."""
         fixed = fixed_losses(target)
         if fixed is not None and not makers:
@@ -143,19 +178,38 @@ class ApiLiveLook:
         """Raises ApiError, WireError."""
         path = _namespace_path(namespace)
         claims, balancers = await asyncio.gather(
-            self._all(f"{path}/persistentvolumeclaims", bool, timeout, accept=_METADATA, cached=cached),
-            self._all(f"{path}/services", lambda service: text(service, "spec", "type") == "LoadBalancer", timeout, cached=cached),
+            self._all(
+                f"{path}/persistentvolumeclaims", bool, timeout, accept=_METADATA, cached=cached
+            ),
+            self._all(
+                f"{path}/services",
+                lambda service: text(service, "spec", "type") == "LoadBalancer",
+                timeout,
+                cached=cached,
+            ),
         )
         return Losses(volumes=sum(claims), load_balancers=sum(balancers))
 
     async def _claims_under(self, target: Target, timeout: float, *, cached: bool) -> Losses:
         """And the load balancer of a Service. Raises ApiError, WireError, UnableError."""
         path = _namespace_path(target.namespace) if target.namespace else "/api/v1"
-        claims = await self._all(f"{path}/persistentvolumeclaims", what_owns, timeout, accept=_METADATA, cached=cached)
-        namespaces = [] if target.namespace else await self._all("/api/v1/namespaces", what_owns, timeout, accept=_METADATA, cached=cached)
+        claims = await self._all(
+            f"{path}/persistentvolumeclaims", what_owns, timeout, accept=_METADATA, cached=cached
+        )
+        namespaces = (
+            []
+            if target.namespace
+            else await self._all(
+                "/api/v1/namespaces", what_owns, timeout, accept=_METADATA, cached=cached
+            )
+        )
         lost = await claims_under(target, namespaces, claims, self._ancestry(timeout))
         service = await self.target(target, timeout=timeout) if target.kind == SERVICES else None
-        return replace(lost, load_balancers=1) if text(service, "spec", "type") == "LoadBalancer" else lost
+        return (
+            replace(lost, load_balancers=1)
+            if text(service, "spec", "type") == "LoadBalancer"
+            else lost
+        )
 
     async def _with_makers(self, target: Target, lost: Losses, timeout: float) -> Losses:
         """The losses, and the people who created the objects.
@@ -183,7 +237,9 @@ class ApiLiveLook:
         if not going and target.kind != NAMESPACES:
             return replace(lost, makers=frozenset(), data_makers=frozenset())
         claims = await self._all(f"{path}/persistentvolumeclaims", what_owns, timeout)
-        sets = await self._all(f"{path.replace('/api/v1', '/apis/apps/v1', 1)}/statefulsets", as_set, timeout)
+        sets = await self._all(
+            f"{path.replace('/api/v1', '/apis/apps/v1', 1)}/statefulsets", as_set, timeout
+        )
         inside: list[JsonObject] = []
         owning: list[JsonObject] = []
         if target.kind == NAMESPACES:
@@ -191,17 +247,34 @@ class ApiLiveLook:
             served = await roots(self._api, timeout=timeout)
             within = path.removeprefix("/api/v1")
             listed_kinds = await asyncio.gather(
-                *(self._all(f"{root}{within}/{kind.resource}", what_owns, timeout, accept=_METADATA) for kind, root in served.items())
+                *(
+                    self._all(
+                        f"{root}{within}/{kind.resource}", what_owns, timeout, accept=_METADATA
+                    )
+                    for kind, root in served.items()
+                )
             )
             inside = [each for found in listed_kinds for each in found]
-            owning = [each for kind, found in zip(served, listed_kinds, strict=True) if kind in BUILT_IN for each in found]
+            owning = [
+                each
+                for kind, found in zip(served, listed_kinds, strict=True)
+                if kind in BUILT_IN
+                for each in found
+            ]
 
         async def volume(name: str) -> JsonObject | None:
             return await self.target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
 
         found = Makers(self._ancestry(timeout), volume, sets)
-        makers = await found.of(inside, [claim for claim in claims if text(claim, "metadata", "name") in going])
-        return replace(lost, makers=frozenset(makers), data_makers=frozenset(await found.of(owning, [])), examples=tuple(makers.items()))
+        makers = await found.of(
+            inside, [claim for claim in claims if text(claim, "metadata", "name") in going]
+        )
+        return replace(
+            lost,
+            makers=frozenset(makers),
+            data_makers=frozenset(await found.of(owning, [])),
+            examples=tuple(makers.items()),
+        )
 
     def _ancestry(self, timeout: float) -> Ancestry:
         return Ancestry(self._api, partial(self.target, timeout=timeout))
@@ -230,12 +303,26 @@ class ApiLiveLook:
         if target.kind != CLAIMS and fixed_losses(target) is not None:
             return ()  # deleting this target deletes no claims
         # Several claims may name one volume, though only one of them has it.
-        claims = {(text(claim, "spec", "volumeName"), text(claim, "metadata", "uid")) for claim in await self._held(target, timeout)}
-        waiting = sorted(claims - (await self._kept(timeout) if len(claims) > _AT_ONCE else frozenset()))
+        claims = {
+            (text(claim, "spec", "volumeName"), text(claim, "metadata", "uid"))
+            for claim in await self._held(target, timeout)
+        }
+        waiting = sorted(
+            claims - (await self._kept(timeout) if len(claims) > _AT_ONCE else frozenset())
+        )
         for start in range(0, len(waiting), _AT_ONCE):
             some = waiting[start : start + _AT_ONCE]
-            found = await asyncio.gather(*(self.target(Target("", "v1", "persistentvolumes", name), timeout=timeout) for name, _ in some))
-            if lost := tuple(name for (name, claim), disk in zip(some, found, strict=True) if disk and _goes_with(disk, claim)):
+            found = await asyncio.gather(
+                *(
+                    self.target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
+                    for name, _ in some
+                )
+            )
+            if lost := tuple(
+                name
+                for (name, claim), disk in zip(some, found, strict=True)
+                if disk and _goes_with(disk, claim)
+            ):
                 return lost  # some are enough to refuse
         return ()
 
@@ -266,47 +353,89 @@ class ApiLiveLook:
         else:
             within = target.name if target.kind == NAMESPACES else target.namespace
             path = _namespace_path(within) if within else "/api/v1"
-            going = None if target.kind == NAMESPACES else {*(await self._claims_under(target, timeout, cached=False)).claims}
-            found = await self._all(f"{path}/persistentvolumeclaims", what_owns, timeout) if going is None or going else []
-            claims = [each for each in found if (not is_scratch(each) if going is None else _name_within(each, target) in going)]
+            going = (
+                None
+                if target.kind == NAMESPACES
+                else {*(await self._claims_under(target, timeout, cached=False)).claims}
+            )
+            found = (
+                await self._all(f"{path}/persistentvolumeclaims", what_owns, timeout)
+                if going is None or going
+                else []
+            )
+            claims = [
+                each
+                for each in found
+                if (not is_scratch(each) if going is None else _name_within(each, target) in going)
+            ]
         return [claim for claim in claims if text(claim, "spec", "volumeName")]
 
     async def claims(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         """Raises UnableError."""
         try:
-            found = await self._all(f"{_namespace_path(namespace)}/persistentvolumeclaims", dict, timeout, accept=_METADATA)
+            found = await self._all(
+                f"{_namespace_path(namespace)}/persistentvolumeclaims",
+                dict,
+                timeout,
+                accept=_METADATA,
+            )
         except (ApiError, WireError) as error:
             raise UnableError(f"the claims could not be read ({error}).") from error
         return tuple(text(claim, "metadata", "name") for claim in found)
 
-    async def _settings(self, kind: _Kind, known: Mapping[str, Any], timeout: float) -> Mapping[str, Any]:
+    async def _settings(
+        self, kind: _Kind, known: Mapping[str, Any], timeout: float
+    ) -> Mapping[str, Any]:
         page = await self._api.get(f"{_OURS}/{kind.plural}", accept=_METADATA, timeout=timeout)
         metas = [wire.parse_meta(item) for item in listed(page)]
         # Copy the known objects now, since memory changes while the others are fetched.
-        kept = {meta.name: known[meta.name] for meta in metas if _is_same(known.get(meta.name), meta.uid, meta.resource_version)}
+        kept = {
+            meta.name: known[meta.name]
+            for meta in metas
+            if _is_same(known.get(meta.name), meta.uid, meta.resource_version)
+        }
         changed = [meta.name for meta in metas if meta.name not in kept]
         fetched = await asyncio.gather(*(self._setting(kind, name, timeout) for name in changed))
-        return kept | {name: setting for name, setting in zip(changed, fetched, strict=True) if setting is not None}
+        return kept | {
+            name: setting
+            for name, setting in zip(changed, fetched, strict=True)
+            if setting is not None
+        }
 
     async def _setting(self, kind: _Kind, name: str, timeout: float) -> Any:
         return await self._or_none(f"{_OURS}/{kind.plural}/{name}", kind.parse, timeout)
 
     async def _request(self, name: str, timeout: float) -> ChangeRequest | None:
-        return await self._or_none(f"{_OURS}/changerequests/{name}", wire.parse_change_request, timeout)
+        return await self._or_none(
+            f"{_OURS}/changerequests/{name}", wire.parse_change_request, timeout
+        )
 
-    async def _deletions_before(self, target: Target, timeout: float) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
+    async def _deletions_before(
+        self, target: Target, timeout: float
+    ) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
         """The requests to delete earlier objects of the target's name, with their approvals.
 
         Raises ApiError, WireError, UnableError.
         """
-        found, query = list[ChangeRequest](), {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"}
+        found, query = (
+            list[ChangeRequest](),
+            {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"},
+        )
         while True:
-            requests, following = part_of_list(await self._api.get(f"{_OURS}/changerequests", query=query, timeout=timeout))
-            found += [request for request in map(wire.parse_change_request, requests) if _is_before(request, target)]
+            requests, following = part_of_list(
+                await self._api.get(f"{_OURS}/changerequests", query=query, timeout=timeout)
+            )
+            found += [
+                request
+                for request in map(wire.parse_change_request, requests)
+                if _is_before(request, target)
+            ]
             if not following:
                 break
             query["continue"] = following
-        signed = await asyncio.gather(*(self._approvals(request.meta.name, timeout) for request in found))
+        signed = await asyncio.gather(
+            *(self._approvals(request.meta.name, timeout) for request in found)
+        )
         return list(zip(found, signed, strict=True))
 
     async def _approvals(self, name: str, timeout: float) -> tuple[Approval, ...]:
@@ -317,11 +446,17 @@ class ApiLiveLook:
         query = {"fieldSelector": f"spec.changeRequest={name}", "limit": str(_MOST_LISTED)}
         page = await self._api.get(f"{_OURS}/approvals", query=query, timeout=timeout)
         if text(page, "metadata", "continue"):
-            raise UnableError(f"there are more than {_MOST_LISTED} approvals of {name}, which cannot all be looked at.")
+            raise UnableError(
+                f"there are more than {_MOST_LISTED} approvals of {name}, which cannot all be looked at."
+            )
         return tuple(wire.parse_approval(item) for item in listed(page))
 
     async def _namespace(self, name: str, timeout: float) -> Namespace | None:
-        return await self._or_none(_namespace_path(name), wire.parse_namespace, timeout) if name else None
+        return (
+            await self._or_none(_namespace_path(name), wire.parse_namespace, timeout)
+            if name
+            else None
+        )
 
     async def _records(self, timeout: float) -> dict[str, Any]:
         """All change requests and all approvals, as a snapshot has them."""
@@ -336,16 +471,29 @@ class ApiLiveLook:
         signed: dict[str, list[Approval]] = {}
         for approval in approvals:
             signed.setdefault(approval.change_request, []).append(approval)
-        return {"requests": by_name, "rounds": rounds, "approvals": signed, "queues": Queues(requests)}
+        return {
+            "requests": by_name,
+            "rounds": rounds,
+            "approvals": signed,
+            "queues": Queues(requests),
+        }
 
     async def _all(
-        self, path: str, parse: Callable[[JsonObject], T], timeout: float, *, accept: str = "application/json", cached: bool = False
+        self,
+        path: str,
+        parse: Callable[[JsonObject], T],
+        timeout: float,
+        *,
+        accept: str = "application/json",
+        cached: bool = False,
     ) -> list[T]:
         """All objects of a collection, each converted by `parse`."""
         parts = self._api.parts(path, accept=accept, timeout=timeout, cached=cached)
         return [parse(each) async for part in parts for each in part.objects]
 
-    async def _or_none(self, path: str, parse: Callable[[JsonObject], T], timeout: float) -> T | None:
+    async def _or_none(
+        self, path: str, parse: Callable[[JsonObject], T], timeout: float
+    ) -> T | None:
         try:
             return parse(await self._api.get(path, timeout=timeout))
         except NotFoundError:
@@ -377,13 +525,19 @@ def _namespace_path(name: str) -> str:
 
 def _goes_with(disk: JsonObject, claim: str) -> bool:
     """Whether a volume's disk is deleted with the claim of this UID."""
-    return text(disk, "spec", "claimRef", "uid") == claim and text(disk, "spec", "persistentVolumeReclaimPolicy") not in ("", RETAIN)
+    return text(disk, "spec", "claimRef", "uid") == claim and text(
+        disk, "spec", "persistentVolumeReclaimPolicy"
+    ) not in ("", RETAIN)
 
 
 def _is_before(request: ChangeRequest, target: Target) -> bool:
     """Whether somebody asked to delete another object in the target's place."""
     other = request.target
-    is_in_place = (other.kind, other.namespace, other.name) == (target.kind, target.namespace, target.name)
+    is_in_place = (other.kind, other.namespace, other.name) == (
+        target.kind,
+        target.namespace,
+        target.name,
+    )
     return is_in_place and other.uid != target.uid and request.operation == "DELETE"
 
 
@@ -394,16 +548,27 @@ def _name_within(claim: JsonObject, target: Target) -> str:
 
 
 def _is_same(known: Any, uid: str, resource_version: str) -> bool:
-    return known is not None and known.meta.uid == uid and known.meta.resource_version == resource_version
+    return (
+        known is not None
+        and known.meta.uid == uid
+        and known.meta.resource_version == resource_version
+    )
 
 
-def _with_namespace(known: Mapping[str, Namespace], name: str, live: Namespace | None) -> Mapping[str, Namespace]:
-    others = {other: namespace for other, namespace in known.items() if other != name} if name else known
+def _with_namespace(
+    known: Mapping[str, Namespace], name: str, live: Namespace | None
+) -> Mapping[str, Namespace]:
+    others = (
+        {other: namespace for other, namespace in known.items() if other != name} if name else known
+    )
     return {**others, name: live} if live is not None else others
 
 
 def _overlay(
-    known: Snapshot, names: Iterable[str], requests: Iterable[ChangeRequest | None], approvals: Iterable[tuple[Approval, ...]]
+    known: Snapshot,
+    names: Iterable[str],
+    requests: Iterable[ChangeRequest | None],
+    approvals: Iterable[tuple[Approval, ...]],
 ) -> dict[str, Any]:
     """The known requests, with those that were asked for as they are now."""
     asked = tuple(names)
@@ -413,10 +578,16 @@ def _overlay(
     touched |= {act_of(merged[name]) for name in asked if name in merged}
     rounds = dict(known.rounds)
     for digest in touched:
-        rounds[digest] = tuple(request for request in _of_act(known, digest) if request.meta.name not in asked) + tuple(
+        rounds[digest] = tuple(
+            request for request in _of_act(known, digest) if request.meta.name not in asked
+        ) + tuple(
             merged[name] for name in asked if name in merged and act_of(merged[name]) == digest
         )
-    return {"requests": merged, "rounds": rounds, "approvals": {**known.approvals, **dict(zip(asked, approvals, strict=True))}}
+    return {
+        "requests": merged,
+        "rounds": rounds,
+        "approvals": {**known.approvals, **dict(zip(asked, approvals, strict=True))},
+    }
 
 
 def _of_act(known: Snapshot, digest: str) -> Iterable[ChangeRequest]:

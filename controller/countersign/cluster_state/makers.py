@@ -20,7 +20,10 @@ from countersign.resources.types import GroupResource
 
 # The most objects to read, one after the other; with more, the creator counts as unknown.
 _MOST: Final = 50
-_SERVED: Final[Mapping[str, str]] = {"": "/api/v1", **{group: f"/apis/{group}/v1" for group in ("apps", "batch", "networking.k8s.io")}}
+_SERVED: Final[Mapping[str, str]] = {
+    "": "/api/v1",
+    **{group: f"/apis/{group}/v1" for group in ("apps", "batch", "networking.k8s.io")},
+}
 
 Read: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
 
@@ -36,23 +39,35 @@ class Makers:
         self._volume = volume
         self._sets = sets
 
-    async def of(self, objects: Sequence[JsonObject], claims: Sequence[JsonObject]) -> Mapping[str, str]:
+    async def of(
+        self, objects: Sequence[JsonObject], claims: Sequence[JsonObject]
+    ) -> Mapping[str, str]:
         """The usernames, each with the name of one object; "" is somebody who is not known.
 
         Raises UnableError.
         """
-        owners = {text(owner, "uid") for each in objects if not _marked(each) for owner in items(each, "metadata", "ownerReferences")}
+        owners = {
+            text(owner, "uid")
+            for each in objects
+            if not _marked(each)
+            for owner in items(each, "metadata", "ownerReferences")
+        }
         if len(claims) + len(owners) > _MOST:
             return {"": ""}
         found = {await self._of(each): text(each, "metadata", "name") for each in objects}
-        return found | {await self._of_claim(claim): text(claim, "metadata", "name") for claim in claims}
+        return found | {
+            await self._of_claim(claim): text(claim, "metadata", "name") for claim in claims
+        }
 
     async def _of(self, document: JsonObject) -> str:
         marked = _marked(document)
         if marked:
             return marked
         above = await self._ancestry.above(document)
-        makers = {_marked(owner) if kind in NOTED and _is_younger(document, owner) else "" for kind, owner in above.tops}
+        makers = {
+            _marked(owner) if kind in NOTED and _is_younger(document, owner) else ""
+            for kind, owner in above.tops
+        }
         return makers.pop() if len(makers) == 1 and not above.unclear else ""
 
     async def _of_claim(self, claim: JsonObject) -> str:
@@ -79,7 +94,10 @@ class Makers:
 
 def as_set(document: JsonObject) -> JsonObject:
     """The parts of a StatefulSet that identify its claims and its creator."""
-    names = [{"metadata": {"name": text(each, "metadata", "name")}} for each in items(document, "spec", "volumeClaimTemplates")]
+    names = [
+        {"metadata": {"name": text(each, "metadata", "name")}}
+        for each in items(document, "spec", "volumeClaimTemplates")
+    ]
     return {**what_owns(document), "spec": {"volumeClaimTemplates": names}}
 
 
@@ -90,15 +108,34 @@ async def roots(api: Api, *, timeout: float) -> Mapping[GroupResource, str]:
     kinds = NOTED - {CLAIMS}
     found = {kind: _SERVED[kind.group] for kind in kinds if kind.group in _SERVED}
     others = {kind.group for kind in kinds} - {*_SERVED}
-    groups = [group for group in items(await api.get("/apis", timeout=timeout), "groups") if text(group, "name") in others]
-    for root in [f"/apis/{text(version, 'groupVersion')}" for group in groups for version in items(group, "versions")]:
-        served = {text(each, "name") for each in items(await api.get(root, timeout=timeout), "resources")}
-        found = {**{kind: root for kind in kinds if root.startswith(f"/apis/{kind.group}/") and kind.resource in served}, **found}
+    groups = [
+        group
+        for group in items(await api.get("/apis", timeout=timeout), "groups")
+        if text(group, "name") in others
+    ]
+    for root in [
+        f"/apis/{text(version, 'groupVersion')}"
+        for group in groups
+        for version in items(group, "versions")
+    ]:
+        served = {
+            text(each, "name") for each in items(await api.get(root, timeout=timeout), "resources")
+        }
+        found = {
+            **{
+                kind: root
+                for kind in kinds
+                if root.startswith(f"/apis/{kind.group}/") and kind.resource in served
+            },
+            **found,
+        }
     return found
 
 
 def _marked(document: JsonObject) -> str:
-    return maker(strings(document, "metadata", "labels"), strings(document, "metadata", "annotations"))
+    return maker(
+        strings(document, "metadata", "labels"), strings(document, "metadata", "annotations")
+    )
 
 
 def _is_younger(document: JsonObject, other: JsonObject) -> bool:

@@ -25,10 +25,17 @@ _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
 Anybody may write ownerReferences, and an encoded slash would read a whole collection.
 """
 
-_SCRATCH: Final = frozenset({"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"})
+_SCRATCH: Final = frozenset(
+    {"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"}
+)
 """Claims of these kinds are temporary."""
 
-_KEPT: Final = (*sorted({owner.label for owner in DATA_OWNERS.values()} - {""}), LABEL_AGENT, LABEL_PERSON, ANNOTATION_CREATED_BY)
+_KEPT: Final = (
+    *sorted({owner.label for owner in DATA_OWNERS.values()} - {""}),
+    LABEL_AGENT,
+    LABEL_PERSON,
+    ANNOTATION_CREATED_BY,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,14 +90,18 @@ class Ancestry:
                     found[""] = _Owner(unclear=f"more than {_MOST} owners")
                     break
                 if uid not in self._known:
-                    self._known[uid] = await self._owner(reference, text(dependant, "metadata", "namespace"))
+                    self._known[uid] = await self._owner(
+                        reference, text(dependant, "metadata", "namespace")
+                    )
                 found[uid] = self._known[uid]
                 waiting.append(found[uid].document)
         owners = tuple(each.target for each in found.values() if each.target is not None)
         tops = tuple(
             (each.target.kind, each.document)
             for each in found.values()
-            if each.target and each.document and not items(each.document, "metadata", "ownerReferences")
+            if each.target
+            and each.document
+            and not items(each.document, "metadata", "ownerReferences")
         )
         return Above(owners, tops, tuple(each.unclear for each in found.values() if each.unclear))
 
@@ -98,12 +109,18 @@ class Ancestry:
         try:
             target = await self._target(reference, namespace)
         except ApiError as error:
-            return _Owner(unclear=f"{text(reference, 'kind')} of {text(reference, 'apiVersion')} ({error})")
+            return _Owner(
+                unclear=f"{text(reference, 'kind')} of {text(reference, 'apiVersion')} ({error})"
+            )
         try:
             live = await self._read(target)
         except UnableError:
             return _Owner(target, unclear=str(target.kind))
-        return _Owner(target, what_owns(live)) if live is not None and text(live, "metadata", "uid") == target.uid else _Owner()
+        return (
+            _Owner(target, what_owns(live))
+            if live is not None and text(live, "metadata", "uid") == target.uid
+            else _Owner()
+        )
 
     async def _target(self, reference: JsonObject, namespace: str) -> Target:
         """The target of a reference.
@@ -115,21 +132,31 @@ class Ancestry:
             raise ApiError(0, "not an API version")
         group, _, version = served_in.rpartition("/")
         if served_in not in self._served:
-            self._served[served_in] = items(await self._api.get(f"/apis/{served_in}" if group else f"/api/{served_in}"), "resources")
+            self._served[served_in] = items(
+                await self._api.get(f"/apis/{served_in}" if group else f"/api/{served_in}"),
+                "resources",
+            )
         for served in self._served[served_in]:
             if text(served, "kind") == kind and "/" not in (plural := text(served, "name")):
                 within = namespace if served.get("namespaced") else ""
-                return Target(group, version, plural, text(reference, "name"), within, text(reference, "uid"))
+                return Target(
+                    group, version, plural, text(reference, "name"), within, text(reference, "uid")
+                )
         raise ApiError(0, "not served")
 
 
 def is_scratch(claim: JsonObject) -> bool:
     """Whether it is a temporary claim, as those of Pods and Jobs are."""
-    return any(_is_temporary(reference) for reference in items(claim, "metadata", "ownerReferences"))
+    return any(
+        _is_temporary(reference) for reference in items(claim, "metadata", "ownerReferences")
+    )
 
 
 def _is_temporary(owner: JsonObject) -> bool:
-    return ".".join(filter(None, (text(owner, "kind"), text(owner, "apiVersion").rpartition("/")[0]))) in _SCRATCH
+    return (
+        ".".join(filter(None, (text(owner, "kind"), text(owner, "apiVersion").rpartition("/")[0])))
+        in _SCRATCH
+    )
 
 
 def what_owns(document: JsonObject) -> JsonObject:
@@ -138,16 +165,31 @@ def what_owns(document: JsonObject) -> JsonObject:
     The other parts may be very large.
     """
     metadata = mapping(document, "metadata")
-    kept = {key: metadata[key] for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp") if key in metadata}
+    kept = {
+        key: metadata[key]
+        for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp")
+        if key in metadata
+    }
     texts = {member: strings(metadata, member) for member in ("labels", "annotations")}
     volume = text(document, "spec", "volumeName")
     return {
-        "metadata": {**kept, **{member: {key: found[key] for key in _KEPT if key in found} for member, found in texts.items()}},
+        "metadata": {
+            **kept,
+            **{
+                member: {key: found[key] for key in _KEPT if key in found}
+                for member, found in texts.items()
+            },
+        },
         **({"spec": {"volumeName": volume}} if volume else {}),
     }
 
 
-async def claims_under(target: Target, namespaces: Iterable[JsonObject], claims: Iterable[JsonObject], ancestry: Ancestry) -> Losses:
+async def claims_under(
+    target: Target,
+    namespaces: Iterable[JsonObject],
+    claims: Iterable[JsonObject],
+    ancestry: Ancestry,
+) -> Losses:
     """The claims that would be deleted with an object, or with a namespace that the object owns.
 
     An owner that cannot be read counts as this object.
@@ -163,11 +205,18 @@ async def claims_under(target: Target, namespaces: Iterable[JsonObject], claims:
         return bool(above.unclear) or any(owner.uid == target.uid for owner in above.owners)
 
     # An OpenShift project is another form of its namespace, with the same UID.
-    deleted = {text(each, "metadata", "name") for each in namespaces if text(each, "metadata", "uid") == target.uid or await is_owned(each)}
+    deleted = {
+        text(each, "metadata", "name")
+        for each in namespaces
+        if text(each, "metadata", "uid") == target.uid or await is_owned(each)
+    }
     going, touched = [], {*deleted}
     for claim in claims:
         namespace, name = text(claim, "metadata", "namespace"), text(claim, "metadata", "name")
-        labelled = known is not None and strings(claim, "metadata", "labels").get(known.label) == target.name
+        labelled = (
+            known is not None
+            and strings(claim, "metadata", "labels").get(known.label) == target.name
+        )
         if labelled or namespace in deleted or await is_owned(claim):
             going.append(name if target.namespace else f"{namespace}/{name}")
             touched.add(namespace)

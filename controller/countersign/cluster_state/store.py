@@ -15,8 +15,20 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, text
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.resources import schema as wire
-from countersign.resources.names import ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS, LABEL_ACCOUNTS, LABEL_PROTECTED, cluster_name
-from countersign.resources.types import Approval, ChangeRequest, Cluster, Namespace, ProtectedEnvironment
+from countersign.resources.names import (
+    ANNOTATION_CREATED_BY,
+    ANNOTATION_ENVIRONMENTS,
+    LABEL_ACCOUNTS,
+    LABEL_PROTECTED,
+    cluster_name,
+)
+from countersign.resources.types import (
+    Approval,
+    ChangeRequest,
+    Cluster,
+    Namespace,
+    ProtectedEnvironment,
+)
 from countersign.signatures.statement import act_of, render
 
 T = TypeVar("T")
@@ -81,13 +93,19 @@ class ClusterStore:
         """
         for plural in _VITAL:
             if self._unreadable[plural]:
-                raise UnableError(f"{plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}.")
+                raise UnableError(
+                    f"{plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}."
+                )
         if self._snapshot is None:
             cluster = self._objects["namespaces"].get(_CLUSTER_NAMESPACE)
             if cluster is None:
-                raise UnableError("the cluster's identity (the UID of kube-system) is not known yet.")
+                raise UnableError(
+                    "the cluster's identity (the UID of kube-system) is not known yet."
+                )
             self._snapshot = Snapshot(
-                cluster=Cluster(self._cluster_name or cluster_name(cluster.meta.uid), cluster.meta.uid),
+                cluster=Cluster(
+                    self._cluster_name or cluster_name(cluster.meta.uid), cluster.meta.uid
+                ),
                 identities=self._objects["agentidentities"],
                 reviewers=self._objects["reviewers"],
                 environments=self._objects["protectedenvironments"],
@@ -111,21 +129,31 @@ class ClusterStore:
             case Namespace():
                 parsed = self._kept(parsed)
             case ProtectedEnvironment(selector=selector):
-                self._selecting |= {*selector.match_labels, *(each.key for each in selector.match_expressions)}
+                self._selecting |= {
+                    *selector.match_labels,
+                    *(each.key for each in selector.match_expressions),
+                }
             case ChangeRequest():
                 parsed = _lean(parsed)
                 digest = act_of(parsed)
                 self._rounds[digest] = (*self._rounds.get(digest, ()), parsed)
                 self._queues.add(parsed)
             case Approval():
-                self._approvals[parsed.change_request] = (*self._approvals.get(parsed.change_request, ()), parsed)
+                self._approvals[parsed.change_request] = (
+                    *self._approvals.get(parsed.change_request, ()),
+                    parsed,
+                )
             case _:
                 pass
         self._objects[plural][name] = parsed
 
     def _kept(self, namespace: Namespace) -> Namespace:
         labels = {key: namespace.labels[key] for key in self._selecting if key in namespace.labels}
-        notes = {key: namespace.annotations[key][:_LONGEST] for key in _ANNOTATIONS if key in namespace.annotations}
+        notes = {
+            key: namespace.annotations[key][:_LONGEST]
+            for key in _ANNOTATIONS
+            if key in namespace.annotations
+        }
         return replace(namespace, labels=labels, annotations=notes)
 
     def _remove(self, plural: str, name: str) -> None:
@@ -145,12 +173,16 @@ def _lean(request: ChangeRequest) -> ChangeRequest:
     values are stored once, and a statement that follows from the other fields is left out.
     """
     target = request.target
-    group, version, resource, namespace = map(_one, (target.group, target.version, target.resource, target.namespace))
+    group, version, resource, namespace = map(
+        _one, (target.group, target.version, target.resource, target.namespace)
+    )
     return replace(
         request,
         cluster=_one(request.cluster),
         operation=_one(request.operation),
-        target=replace(target, group=group, version=version, resource=resource, namespace=namespace),
+        target=replace(
+            target, group=group, version=version, resource=resource, namespace=namespace
+        ),
         losses=_one(request.losses),
         requester=_one(request.requester),
         environments=_one(request.environments),

@@ -22,8 +22,12 @@ _RELEASE: Final = "meta.helm.sh/release-name"
 _APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _PLAIN: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")  # only such names become part of a command
 
-_STOP: Final = "To restart, use kubectl rollout restart. To stop several, ask for each now: people sign once."
-_FILE: Final = "Cut in half? kubectl apply -f FILE repairs it. After --prune, ask for the rest by name."
+_STOP: Final = (
+    "To restart, use kubectl rollout restart. To stop several, ask for each now: people sign once."
+)
+_FILE: Final = (
+    "Cut in half? kubectl apply -f FILE repairs it. After --prune, ask for the rest by name."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,12 +50,19 @@ NO_ADVICE: Final = Advice()
 
 def advice(request: Request, waiting: ChangeRequest, facts: Facts) -> Advice:
     change = facts.change
-    by_touch = change.target.group != GROUP and all(each.people_confirm for each in facts.hold.environments if each.mode is Mode.ENFORCE)
+    by_touch = change.target.group != GROUP and all(
+        each.people_confirm for each in facts.hold.environments if each.mode is Mode.ENFORCE
+    )
     if not isinstance(change, Deletion):
         return Advice(by_touch=by_touch)
     deletes = request.operation is Operation.DELETE
     job = _STOP if stops(request) else _FILE if deletes and _APPLIED in change.annotations else ""
-    return Advice(_is_further(waiting, facts), (_whose(change, facts), job), for_helm(change) if deletes else (), by_touch)
+    return Advice(
+        _is_further(waiting, facts),
+        (_whose(change, facts), job),
+        for_helm(change) if deletes else (),
+        by_touch,
+    )
 
 
 def _whose(deletion: Deletion, facts: Facts) -> str:

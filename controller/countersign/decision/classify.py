@@ -7,7 +7,15 @@ from typing import Final, TypeAlias
 from countersign.decision.request import Operation, Request
 from countersign.kube.document import JsonObject, items, mapping, strings, text
 from countersign.resources.digests import digest_deleted, digest_written
-from countersign.resources.guarded_kinds import AUTOSCALERS, KINDS, NAMESPACES, SCALED, SERVICES, SETTINGS, STATEFUL_SETS
+from countersign.resources.guarded_kinds import (
+    AUTOSCALERS,
+    KINDS,
+    NAMESPACES,
+    SCALED,
+    SERVICES,
+    SETTINGS,
+    STATEFUL_SETS,
+)
 from countersign.resources.names import GROUP
 from countersign.resources.types import Change, GroupResource, Target
 from countersign.signatures.statement import change_lines
@@ -129,7 +137,17 @@ class Countersigning:
     """The creation of an Approval."""
 
 
-Classified: TypeAlias = NotGuarded | Misunderstood | Deletion | Relabelling | Setting | Shrinking | Stopping | Entering | Countersigning
+Classified: TypeAlias = (
+    NotGuarded
+    | Misunderstood
+    | Deletion
+    | Relabelling
+    | Setting
+    | Shrinking
+    | Stopping
+    | Entering
+    | Countersigning
+)
 GuardedChange: TypeAlias = Deletion | Relabelling | Setting | Access
 
 
@@ -149,13 +167,23 @@ def classify(request: Request) -> Classified:
     if request.kind in SCALED and request.subresource == "scale":
         return Stopping(_target(request))
     # An update of the status can change the metadata of Kubernetes' own kinds too.
-    gives_an_owner = request.subresource == "status" and request.group != GROUP and _is_newly_owned(request)
-    if request.subresource and (request.kind, request.subresource) != (NAMESPACES, "finalize") and not gives_an_owner:
-        return Misunderstood(f"Countersign does not know how to decide on requests for {request.kind}/{request.subresource}.")
+    gives_an_owner = (
+        request.subresource == "status" and request.group != GROUP and _is_newly_owned(request)
+    )
+    if (
+        request.subresource
+        and (request.kind, request.subresource) != (NAMESPACES, "finalize")
+        and not gives_an_owner
+    ):
+        return Misunderstood(
+            f"Countersign does not know how to decide on requests for {request.kind}/{request.subresource}."
+        )
     match request.operation:
         case Operation.DELETE if request.group != GROUP:
             return deletion_of(request)
-        case Operation.UPDATE if request.kind == NAMESPACES and not request.subresource and not _is_newly_owned(request):
+        case Operation.UPDATE if (
+            request.kind == NAMESPACES and not request.subresource and not _is_newly_owned(request)
+        ):
             return _relabelling(request)
         case Operation.UPDATE if request.group != GROUP:
             return deletion_of(request)
@@ -164,7 +192,9 @@ def classify(request: Request) -> Classified:
         case Operation.CREATE if request.kind == APPROVALS:
             return Countersigning()
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE | Operation.CONNECT:
-            return Misunderstood(f"Countersign does not know how to decide on {request.operation} of {request.kind}.")
+            return Misunderstood(
+                f"Countersign does not know how to decide on {request.operation} of {request.kind}."
+            )
 
 
 def deletion_of(request: Request) -> Deletion | Misunderstood:
@@ -185,7 +215,9 @@ def deletion_of(request: Request) -> Deletion | Misunderstood:
 def _relabelling(request: Request) -> Relabelling | NotGuarded | Misunderstood:
     old, new = request.old_object, request.object
     if old is None or new is None or not request.target_uid:
-        return Misunderstood("The update of a namespace does not contain both the old and the new object.")
+        return Misunderstood(
+            "The update of a namespace does not contain both the old and the new object."
+        )
     before, after = strings(old, "metadata", "labels"), strings(new, "metadata", "labels")
     if before == after:
         return NotGuarded()
@@ -195,7 +227,8 @@ def _relabelling(request: Request) -> Relabelling | NotGuarded | Misunderstood:
 def _is_newly_owned(request: Request) -> bool:
     """Whether the garbage collector may now delete the object together with an owner."""
     before, after = (
-        {text(owner, "uid") for owner in items(tree, "metadata", "ownerReferences")} for tree in (request.old_object, request.object)
+        {text(owner, "uid") for owner in items(tree, "metadata", "ownerReferences")}
+        for tree in (request.old_object, request.object)
     )
     return not after <= before
 
@@ -207,14 +240,20 @@ def stops(request: Request) -> bool:
 
 def leaves_no_replica(request: Request) -> bool:
     """For the subresource `scale`, a missing number means zero."""
-    replicas = mapping(request.object, "spec").get("replicas", 0 if request.subresource == "scale" else 1)
+    replicas = mapping(request.object, "spec").get(
+        "replicas", 0 if request.subresource == "scale" else 1
+    )
     return request.kind in SCALED and request.operation is Operation.UPDATE and replicas == 0
 
 
 def gives_up_address(request: Request) -> bool:
     """Whether a Service gets another type than LoadBalancer."""
     before, after = (text(tree, "spec", "type") for tree in (request.old_object, request.object))
-    return request.kind == SERVICES and request.operation is Operation.UPDATE and before == "LoadBalancer" != after
+    return (
+        request.kind == SERVICES
+        and request.operation is Operation.UPDATE
+        and before == "LoadBalancer" != after
+    )
 
 
 def _may_shrink(request: Request) -> bool:
@@ -228,9 +267,19 @@ def _shrinking(request: Request) -> Shrinking | Misunderstood:
         new = request.object if request.operation is Operation.CREATE else None
         return Shrinking(_target(request), _target(request), new, stops=stops(request))
     name = text(request.object, "spec", "scaleTargetRef", "name")
-    stateful_set = Target(STATEFUL_SETS.group, "v1", STATEFUL_SETS.resource, name, request.namespace)
-    owned = deletion_of(request) if request.operation is Operation.UPDATE and _is_newly_owned(request) else None
-    return owned if isinstance(owned, Misunderstood) else Shrinking(_target(request), stateful_set, owned=owned)
+    stateful_set = Target(
+        STATEFUL_SETS.group, "v1", STATEFUL_SETS.resource, name, request.namespace
+    )
+    owned = (
+        deletion_of(request)
+        if request.operation is Operation.UPDATE and _is_newly_owned(request)
+        else None
+    )
+    return (
+        owned
+        if isinstance(owned, Misunderstood)
+        else Shrinking(_target(request), stateful_set, owned=owned)
+    )
 
 
 def _setting(request: Request) -> Setting | Misunderstood:
@@ -238,20 +287,32 @@ def _setting(request: Request) -> Setting | Misunderstood:
     match request.operation:
         case Operation.CREATE if new is not None:
             if not request.target_name:
-                return Misunderstood(f"Give the new {request.kind} a name: people cannot sign for a generated one.")
+                return Misunderstood(
+                    f"Give the new {request.kind} a name: people cannot sign for a generated one."
+                )
             change = Change(new=digest_written(new), lines=change_lines({}, new))
         case Operation.UPDATE if old is not None and new is not None:
             change = _update(old, new, generation=True)
         case Operation.DELETE if old is not None:
             change = Change(old=digest_deleted(old, generation=True), lines=change_lines(old, {}))
         case _:
-            return Misunderstood(f"The {request.operation} of {request.kind} does not contain the objects that it changes.")
-    generated = request.operation is Operation.CREATE and not request.name and bool(text(new, "metadata", "generateName"))
+            return Misunderstood(
+                f"The {request.operation} of {request.kind} does not contain the objects that it changes."
+            )
+    generated = (
+        request.operation is Operation.CREATE
+        and not request.name
+        and bool(text(new, "metadata", "generateName"))
+    )
     return Setting(_target(request), change, request.operation, generated)
 
 
 def _update(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:
-    return Change(old=digest_written(old, generation=generation), new=digest_written(new), lines=change_lines(old, new))
+    return Change(
+        old=digest_written(old, generation=generation),
+        new=digest_written(new),
+        lines=change_lines(old, new),
+    )
 
 
 def _target(request: Request) -> Target:

@@ -14,12 +14,22 @@ from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import ApprovalRefused, Fault, Vote, check_request, prove, readable
 from countersign.resources.names import GROUP
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import ChangeRequest, ProtectedEnvironment, Reviewer, ReviewerKey, Target
+from countersign.resources.types import (
+    ChangeRequest,
+    ProtectedEnvironment,
+    Reviewer,
+    ReviewerKey,
+    Target,
+)
 from countersign.signatures.statement import timestamp
 
 
 def confirmer(
-    request: ChangeRequest, environments: Iterable[ProtectedEnvironment], snapshot: Snapshot, now: datetime, who: Actor | None = None
+    request: ChangeRequest,
+    environments: Iterable[ProtectedEnvironment],
+    snapshot: Snapshot,
+    now: datetime,
+    who: Actor | None = None,
 ) -> Reviewer | None:
     """The person who may confirm the request: the one who asked, if one of their keys counts now.
 
@@ -32,22 +42,45 @@ def confirmer(
 
 
 def may_confirm(
-    who: Actor, target: Target, environments: Iterable[ProtectedEnvironment], snapshot: Snapshot, now: datetime
+    who: Actor,
+    target: Target,
+    environments: Iterable[ProtectedEnvironment],
+    snapshot: Snapshot,
+    now: datetime,
 ) -> Reviewer | None:
     """The requester, as a person whose own touch would let a change of this target through now."""
     held = tuple(environments)
-    if not isinstance(who, Human) or target.group == GROUP or not held or not all(each.people_confirm for each in held):
+    if (
+        not isinstance(who, Human)
+        or target.group == GROUP
+        or not held
+        or not all(each.people_confirm for each in held)
+    ):
         return None
     reviewer = snapshot.reviewers.get(who.reviewer)
-    return reviewer if reviewer is not None and any(_counts(key, held, snapshot, now) for key in reviewer.confirming_keys) else None
+    return (
+        reviewer
+        if reviewer is not None
+        and any(_counts(key, held, snapshot, now) for key in reviewer.confirming_keys)
+        else None
+    )
 
 
-def _counts(key: ReviewerKey, environments: Iterable[ProtectedEnvironment], snapshot: Snapshot, now: datetime) -> bool:
+def _counts(
+    key: ReviewerKey,
+    environments: Iterable[ProtectedEnvironment],
+    snapshot: Snapshot,
+    now: datetime,
+) -> bool:
     """Whether the key has not expired, belongs to this cluster's page if it is a passkey, and is
     one that these environments accept.
     """
     public = readable(key.public_key)
-    if public is None or (key.not_after is not None and now >= key.not_after) or site_fault(public, snapshot.page):
+    if (
+        public is None
+        or (key.not_after is not None and now >= key.not_after)
+        or site_fault(public, snapshot.page)
+    ):
         return False
     return accepts(environments, hardware=public.hardware)
 
@@ -60,7 +93,11 @@ def accepts(environments: Iterable[ProtectedEnvironment], *, hardware: bool) -> 
 
 
 def confirmed(
-    request: ChangeRequest, by: Reviewer | None, environments: Iterable[ProtectedEnvironment], snapshot: Snapshot, now: datetime
+    request: ChangeRequest,
+    by: Reviewer | None,
+    environments: Iterable[ProtectedEnvironment],
+    snapshot: Snapshot,
+    now: datetime,
 ) -> Vote | None:
     """The earliest confirmation that counts."""
     if by is None:
@@ -68,7 +105,11 @@ def confirmed(
     votes, held = [], tuple(environments)
     for approval in snapshot.approvals.get(request.meta.name, ()):
         created = approval.meta.created
-        if approval.verdict is not ReviewerVerdict.CONFIRM or approval.reviewer != by.meta.name or created is None:
+        if (
+            approval.verdict is not ReviewerVerdict.CONFIRM
+            or approval.reviewer != by.meta.name
+            or created is None
+        ):
             continue
         try:
             key, public = prove(approval, by, check_request(request, snapshot), now, snapshot.page)
@@ -79,7 +120,9 @@ def confirmed(
     return min(votes, key=lambda vote: vote.at, default=None)
 
 
-def check_confirmer(name: str, by: Reviewer | None, request: ChangeRequest, now: datetime) -> Reviewer:
+def check_confirmer(
+    name: str, by: Reviewer | None, request: ChangeRequest, now: datetime
+) -> Reviewer:
     """Whether this Reviewer may confirm the request now. Raises ApprovalRefused."""
     if by is None:
         raise ApprovalRefused(
@@ -89,8 +132,12 @@ def check_confirmer(name: str, by: Reviewer | None, request: ChangeRequest, now:
         )
     if by.meta.name != name:
         raise ApprovalRefused(
-            Fault.NOT_OWN, f"Only {by.meta.name}, who asked for this change, can confirm it. You can approve or reject it."
+            Fault.NOT_OWN,
+            f"Only {by.meta.name}, who asked for this change, can confirm it. You can approve or reject it.",
         )
     if now >= request.expires_at:
-        raise ApprovalRefused(Fault.ENDED, f"The change request {request.meta.name} expired at {timestamp(request.expires_at)}. Ask again.")
+        raise ApprovalRefused(
+            Fault.ENDED,
+            f"The change request {request.meta.name} expired at {timestamp(request.expires_at)}. Ask again.",
+        )
     return by

@@ -12,7 +12,14 @@ from countersign.resources.cloud import CloudAccount
 from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
 from countersign.resources.profile import Profile
-from countersign.resources.types import Losses, Mode, Protect, ProtectedEnvironment, ProtectFrom, Reviewer
+from countersign.resources.types import (
+    Losses,
+    Mode,
+    Protect,
+    ProtectedEnvironment,
+    ProtectFrom,
+    Reviewer,
+)
 
 Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 
@@ -29,7 +36,11 @@ class Hold:
 
 
 def matching(
-    deletion: Deletion, snapshot: Snapshot, who: Actor, profile: Profile = Profile.STANDARD, losses: Losses | None = None
+    deletion: Deletion,
+    snapshot: Snapshot,
+    who: Actor,
+    profile: Profile = Profile.STANDARD,
+    losses: Losses | None = None,
 ) -> Environments:
     """The environments that a deletion by this requester would touch.
 
@@ -40,9 +51,15 @@ def matching(
     everything, kind = snapshot.environments.values(), deletion.kind
     if kind == NAMESPACES:
         return snapshot.covering.of(deletion.target.name, deletion.labels)
-    if str(kind) == "configmaps" and isinstance(who, Human) and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY)):
+    if (
+        str(kind) == "configmaps"
+        and isinstance(who, Human)
+        and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY))
+    ):
         kept_for = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")  # `discard`
-        return _with_default(tuple(e for e in everything if e.meta.name in kept_for or kind in e.resources), snapshot)
+        return _with_default(
+            tuple(e for e in everything if e.meta.name in kept_for or kind in e.resources), snapshot
+        )
     takes_data = kind in BUILT_IN or (losses is not None and losses.volumes != 0)
     runs = kind in RUNNING or (kind in SHARED and isinstance(who, Agent))
 
@@ -55,12 +72,24 @@ def matching(
     if deletion.target.namespace:
         return tuple(filter(concerned, _around(deletion.held_in, snapshot)))
     if kind == DEFINITIONS:
-        defining = (e for e in everything if any(str(each) == deletion.target.name for each in (*BUILT_IN, *e.resources)))
+        defining = (
+            e
+            for e in everything
+            if any(str(each) == deletion.target.name for each in (*BUILT_IN, *e.resources))
+        )
         return _with_default(tuple(defining), snapshot)
     if takes_data:
         named = {deletion.held_in, *(losses.namespaces if losses else ())}
-        affected = [each for each in snapshot.namespaces.values() if each.meta.name in named or deletion.target.uid in each.owners]
-        touched = (e for e in everything if by_kind(e) or any(e.covers(each.meta.name, each.labels) for each in affected))
+        affected = [
+            each
+            for each in snapshot.namespaces.values()
+            if each.meta.name in named or deletion.target.uid in each.owners
+        ]
+        touched = (
+            e
+            for e in everything
+            if by_kind(e) or any(e.covers(each.meta.name, each.labels) for each in affected)
+        )
         return _with_default(tuple(touched), snapshot)
     return tuple(filter(concerned, everything))
 
@@ -68,7 +97,11 @@ def matching(
 def losing(relabelling: Relabelling, snapshot: Snapshot) -> Environments:
     """The environments that a namespace would leave by its new labels (invariant 10)."""
     name = relabelling.target.name
-    return tuple(e for e in snapshot.covering.of(name, relabelling.before) if not e.covers(name, relabelling.after))
+    return tuple(
+        e
+        for e in snapshot.covering.of(name, relabelling.before)
+        if not e.covers(name, relabelling.after)
+    )
 
 
 def guarding(namespace: str, snapshot: Snapshot) -> Environments:
@@ -79,7 +112,9 @@ def guarding(namespace: str, snapshot: Snapshot) -> Environments:
     """
     everything = tuple(snapshot.environments.values())
     choices = (_around(namespace, snapshot), _with_default((), snapshot))
-    found = next((each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything)
+    found = next(
+        (each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything
+    )
     return (*found, *(e for e in listing(namespace, snapshot) if e not in found))
 
 
@@ -88,19 +123,32 @@ def listing(namespace: str, snapshot: Snapshot, name: str = "") -> Environments:
     namespace.
     """
     with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
-    return tuple(e for e in with_any if any(each.namespace == namespace and name in ("", each.name) for each in e.signed_accounts))
+    return tuple(
+        e
+        for e in with_any
+        if any(
+            each.namespace == namespace and name in ("", each.name) for each in e.signed_accounts
+        )
+    )
 
 
 def cloud_accounts(namespace: str, name: str, snapshot: Snapshot) -> list[CloudAccount]:
     """The entries of one account that demand signatures."""
-    return [each for e in listing(namespace, snapshot) for each in e.signed_accounts if (each.namespace, each.name) == (namespace, name)]
+    return [
+        each
+        for e in listing(namespace, snapshot)
+        for each in e.signed_accounts
+        if (each.namespace, each.name) == (namespace, name)
+    ]
 
 
 def hold(environments: Environments, who: Actor, user: UserInfo) -> Hold:
     """Which of the environments hold the change back from this requester."""
     barring = tuple(e for e in environments if protects_from(e.protect_from, who))
     excepted = tuple(e for e in barring if _is_excepted(e, who, user))
-    return Hold(tuple(environment for environment in barring if environment not in excepted), excepted)
+    return Hold(
+        tuple(environment for environment in barring if environment not in excepted), excepted
+    )
 
 
 def protects_from(scope: ProtectFrom, who: Actor) -> bool:
@@ -127,7 +175,9 @@ def protects_running(environment: ProtectedEnvironment, who: Actor, profile: Pro
             return False
 
 
-def signing_for(reviewer: Reviewer, snapshot: Snapshot, *, confirming: bool = False) -> Environments:
+def signing_for(
+    reviewer: Reviewer, snapshot: Snapshot, *, confirming: bool = False
+) -> Environments:
     """The environments for which this Reviewer could sign; always with `default`.
 
     `confirming`: also those where people confirm, whatever their team.

@@ -18,7 +18,15 @@ from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.guarded_kinds import fixed_losses
 from countersign.resources.profile import Profile
-from countersign.resources.types import Change, ChangeRequest, Losses, Mode, Namespace, ProtectedEnvironment, Target
+from countersign.resources.types import (
+    Change,
+    ChangeRequest,
+    Losses,
+    Mode,
+    Namespace,
+    ProtectedEnvironment,
+    Target,
+)
 from countersign.signatures.statement import Act
 
 
@@ -45,7 +53,13 @@ class Facts:
     @property
     def act(self) -> Act:
         """The change that people have to approve."""
-        return Act(self.snapshot.cluster.uid, operation_of(self.change), self.change.target, self.stop or self.change.change, self.who.key)
+        return Act(
+            self.snapshot.cluster.uid,
+            operation_of(self.change),
+            self.change.target,
+            self.stop or self.change.change,
+            self.who.key,
+        )
 
     @property
     def stop(self) -> Change | None:
@@ -54,7 +68,11 @@ class Facts:
     @property
     def deletion_act(self) -> Act | None:
         """For a stop, the deletion of the same object. An approval of this covers the stop too."""
-        return replace(self.act, operation=Operation.DELETE, change=self.change.change) if self.stop else None
+        return (
+            replace(self.act, operation=Operation.DELETE, change=self.change.change)
+            if self.stop
+            else None
+        )
 
     @property
     def namespace_act(self) -> Act | None:
@@ -62,10 +80,22 @@ class Facts:
 
         An approval of this covers the target too.
         """
-        if self.namespace is None or not isinstance(self.change, Deletion) or not self.change.target.namespace:
+        if (
+            self.namespace is None
+            or not isinstance(self.change, Deletion)
+            or not self.change.target.namespace
+        ):
             return None
-        namespace = Target("", "v1", "namespaces", self.namespace.meta.name, uid=self.namespace.meta.uid)
-        return Act(self.snapshot.cluster.uid, Operation.DELETE, namespace, Change(self.namespace.digest), self.who.key)
+        namespace = Target(
+            "", "v1", "namespaces", self.namespace.meta.name, uid=self.namespace.meta.uid
+        )
+        return Act(
+            self.snapshot.cluster.uid,
+            Operation.DELETE,
+            namespace,
+            Change(self.namespace.digest),
+            self.who.key,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,22 +143,39 @@ def decide(facts: Facts) -> Verdict:
     if isinstance(facts.change, Setting) and isinstance(facts.who, Agent):  # 1
         return Withhold(Reason.FORBIDDEN, sentence=_AGENT_ON_SETTINGS)
     if not facts.hold.environments:  # 2
-        return Permit(Reason.EXCEPTED if facts.hold.excepted else Reason.NOT_HELD, facts.hold.excepted)
-    enforcing = tuple(environment for environment in facts.hold.environments if environment.mode is Mode.ENFORCE)
+        return Permit(
+            Reason.EXCEPTED if facts.hold.excepted else Reason.NOT_HELD, facts.hold.excepted
+        )
+    enforcing = tuple(
+        environment for environment in facts.hold.environments if environment.mode is Mode.ENFORCE
+    )
     if enforcing and isinstance(facts.who, Agent) and lockdown_in(facts.snapshot):  # 3
         return Withhold(Reason.LOCKED, enforcing)
     if isinstance(facts.who, Human) and glass_is_broken(facts.snapshot, facts.now):
         return Permit(Reason.GLASS_BROKEN, facts.hold.environments)
-    remaining = tuple(environment for environment in facts.hold.environments if not _is_own_work(environment, facts))
+    remaining = tuple(
+        environment
+        for environment in facts.hold.environments
+        if not _is_own_work(environment, facts)
+    )
     if not remaining:  # 4
         return Permit(Reason.OWN_WORK, facts.hold.environments)
     enforced = tuple(environment for environment in remaining if environment.mode is Mode.ENFORCE)
     current = current_round(facts.act.digest, facts.snapshot)
     state = _standing(current, facts, enforced) if current else None
     if current and state and state.phase is Phase.USABLE and _holds_all(state, enforced):  # 5
-        return Permit(Reason.CONFIRMED if state.tally.confirmation else Reason.APPROVED, enforced, current, state)
+        return Permit(
+            Reason.CONFIRMED if state.tally.confirmation else Reason.APPROVED,
+            enforced,
+            current,
+            state,
+        )
     if covering := _covering(facts.deletion_act, facts, enforced):
-        return Permit(Reason.CONFIRMED if covering[1].tally.confirmation else Reason.APPROVED, enforced, *covering)
+        return Permit(
+            Reason.CONFIRMED if covering[1].tally.confirmation else Reason.APPROVED,
+            enforced,
+            *covering,
+        )
     if covering := _covering(facts.namespace_act, facts, enforced):
         return Permit(Reason.COVERED, enforced, *covering)
     if not enforced:  # 6
@@ -222,15 +269,26 @@ def _is_own_work(environment: ProtectedEnvironment, facts: Facts) -> bool:
 
 
 def _standing(request: ChangeRequest, facts: Facts, environments: Environments) -> Standing:
-    return standing(request, facts.snapshot, facts.now, environments=environments, who=facts.who, losses=losses_of(facts))
+    return standing(
+        request,
+        facts.snapshot,
+        facts.now,
+        environments=environments,
+        who=facts.who,
+        losses=losses_of(facts),
+    )
 
 
 def _holds_all(state: Standing, environments: Environments) -> bool:
     satisfied = {each.environment for each in state.tally.environments if each.satisfied}
-    return state.tally.confirmation is not None or all(environment.meta.name in satisfied for environment in environments)
+    return state.tally.confirmation is not None or all(
+        environment.meta.name in satisfied for environment in environments
+    )
 
 
-def _covering(act: Act | None, facts: Facts, environments: Environments) -> tuple[ChangeRequest, Standing] | None:
+def _covering(
+    act: Act | None, facts: Facts, environments: Environments
+) -> tuple[ChangeRequest, Standing] | None:
     """The approved request for a wider act of the same requester.
 
     It covers this one for the same window.
@@ -239,11 +297,19 @@ def _covering(act: Act | None, facts: Facts, environments: Environments) -> tupl
     if request is None:
         return None
     losses = facts.losses.get(request.target)
-    state = standing(request, facts.snapshot, facts.now, environments=environments, who=facts.who, losses=losses)
-    return (request, state) if state.phase is Phase.USABLE and _holds_all(state, environments) else None
+    state = standing(
+        request, facts.snapshot, facts.now, environments=environments, who=facts.who, losses=losses
+    )
+    return (
+        (request, state)
+        if state.phase is Phase.USABLE and _holds_all(state, environments)
+        else None
+    )
 
 
-def _withhold(facts: Facts, held: Environments, current: ChangeRequest | None, state: Standing | None) -> Withhold:
+def _withhold(
+    facts: Facts, held: Environments, current: ChangeRequest | None, state: Standing | None
+) -> Withhold:
     if current is None or state is None:
         return Withhold(Reason.PENDING, held, next_round=1)
     match state.phase:
@@ -251,7 +317,9 @@ def _withhold(facts: Facts, held: Environments, current: ChangeRequest | None, s
             rejected = state.tally.rejection.meta.created if state.tally.rejection else None
             until = rejected + facts.cool_off if rejected else None
             if until is None or facts.now < until:
-                return Withhold(Reason.REJECTED, held, current, state, sentence=state.why, until=until)
+                return Withhold(
+                    Reason.REJECTED, held, current, state, sentence=state.why, until=until
+                )
             return Withhold(Reason.PENDING, held, current, state, next_round=current.round + 1)
         case Phase.ENDED:
             return Withhold(Reason.PENDING, held, current, state, next_round=current.round + 1)

@@ -17,8 +17,17 @@ def ended_before(request: ChangeRequest, facts: Facts) -> str:
     """
     if request.round == 1:
         return _changed_since(request, facts)
-    earlier = next((each for each in facts.snapshot.rounds.get(facts.act.digest, ()) if each.round == request.round - 1), None)
-    return standing(earlier, facts.snapshot, facts.now, losses=request.losses).why if earlier else ""
+    earlier = next(
+        (
+            each
+            for each in facts.snapshot.rounds.get(facts.act.digest, ())
+            if each.round == request.round - 1
+        ),
+        None,
+    )
+    return (
+        standing(earlier, facts.snapshot, facts.now, losses=request.losses).why if earlier else ""
+    )
 
 
 def _changed_since(request: ChangeRequest, facts: Facts) -> str:
@@ -28,7 +37,15 @@ def _changed_since(request: ChangeRequest, facts: Facts) -> str:
     if not isinstance(facts.change, Deletion):
         return ""
     for each in reversed(facts.snapshot.queues.open(of_requester(facts.who.key), facts.now)):
-        same = each.operation == request.operation and each.target.uid == request.target.uid and each.change.old != request.change.old
-        if same and each.meta.name in facts.snapshot.approvals and standing(each, facts.snapshot, facts.now).phase is Phase.USABLE:
+        same = (
+            each.operation == request.operation
+            and each.target.uid == request.target.uid
+            and each.change.old != request.change.old
+        )
+        if (
+            same
+            and each.meta.name in facts.snapshot.approvals
+            and standing(each, facts.snapshot, facts.now).phase is Phase.USABLE
+        ):
             return f"people signed {each.meta.name}, but the target has changed since that request"
     return ""

@@ -29,7 +29,11 @@ def lockdown_in(snapshot: Snapshot) -> Lockdown | None:
 
 def unlifted(environment: ProtectedEnvironment) -> Lockdown | None:
     lockdown = environment.lockdown
-    return lockdown if lockdown is not None and lockdown.incident != environment.lockdown_lifted else None
+    return (
+        lockdown
+        if lockdown is not None and lockdown.incident != environment.lockdown_lifted
+        else None
+    )
 
 
 def glass_is_broken(snapshot: Snapshot, now: datetime) -> bool:
@@ -38,7 +42,12 @@ def glass_is_broken(snapshot: Snapshot, now: datetime) -> bool:
 
 
 def glass_faults(
-    old: ProtectedEnvironment | None, new: ProtectedEnvironment, who: Actor, user: UserInfo, now: datetime, ahead: timedelta
+    old: ProtectedEnvironment | None,
+    new: ProtectedEnvironment,
+    who: Actor,
+    user: UserInfo,
+    now: datetime,
+    ahead: timedelta,
 ) -> tuple[str, ...]:
     """The faults of an announcement in this change; empty when there is no announcement."""
     glass = new.glass
@@ -49,7 +58,10 @@ def glass_faults(
             new.meta.name == DEFAULT_ENVIRONMENT,
             f"Only the environment {DEFAULT_ENVIRONMENT!r} may have spec.glass: leave it out here.",
         ),
-        (isinstance(who, Human), "Only a human may break the glass: agents and machines may not set spec.glass."),
+        (
+            isinstance(who, Human),
+            "Only a human may break the glass: agents and machines may not set spec.glass.",
+        ),
         (
             glass.by == user.username,
             f"spec.glass.by must be your own username, {user.username!r}, since Countersign tells everybody who broke the glass.",

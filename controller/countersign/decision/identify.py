@@ -71,7 +71,8 @@ _CONTROLLERS: Final = (
     "volumeattributesclass-protection-controller",
 )
 BUILTIN_CONTROLLERS: Final = frozenset(
-    {"system:kube-controller-manager"} | {f"{SERVICE_ACCOUNT}kube-system:{name}" for name in _CONTROLLERS}
+    {"system:kube-controller-manager"}
+    | {f"{SERVICE_ACCOUNT}kube-system:{name}" for name in _CONTROLLERS}
 )
 
 # The clouds' own controllers run outside the cluster, and log in as users. Whole names only: a team
@@ -133,7 +134,15 @@ class Directory:
     by one.
     """
 
-    __slots__ = ("_by_group", "_by_namespace", "_by_username", "_globs", "_last", "_named", "_people")
+    __slots__ = (
+        "_by_group",
+        "_by_namespace",
+        "_by_username",
+        "_globs",
+        "_last",
+        "_named",
+        "_people",
+    )
 
     def __init__(self, identities: Iterable[AgentIdentity], reviewers: Iterable[Reviewer]) -> None:
         self._by_username: dict[str, list[_Entry]] = {}
@@ -143,7 +152,11 @@ class Directory:
         for identity in identities:
             for subject in identity.subjects:
                 self._add(identity, subject)
-        self._people = {username: reviewer.meta.name for reviewer in reviewers for username in reviewer.usernames}
+        self._people = {
+            username: reviewer.meta.name
+            for reviewer in reviewers
+            for username in reviewer.usernames
+        }
         self._named: dict[str, Actor] = {}
         self._last: tuple[UserInfo, Actor] | None = None
 
@@ -169,7 +182,11 @@ class Directory:
         return self._last[1]
 
     def _identify(self, user: UserInfo) -> Actor:
-        found = [(identity, subject) for identity, subject in self._candidates(user) if matches(subject, user)]
+        found = [
+            (identity, subject)
+            for identity, subject in self._candidates(user)
+            if matches(subject, user)
+        ]
         if found:
             return _agent(user, found)
         if names_a_machine(user.username):
@@ -183,7 +200,9 @@ class Directory:
         for group in user.groups:
             yield from self._by_group.get(group, ())
         if user.username.startswith(SERVICE_ACCOUNT):
-            yield from self._by_namespace.get(user.username.removeprefix(SERVICE_ACCOUNT).partition(":")[0], ())
+            yield from self._by_namespace.get(
+                user.username.removeprefix(SERVICE_ACCOUNT).partition(":")[0], ()
+            )
         for exact, pattern, entry in self._globs:
             if exact.fullmatch(user.username) or pattern.fullmatch(username):
                 yield entry
@@ -222,7 +241,11 @@ def matches(subject: Subject, user: UserInfo) -> bool:
 
     Upper and lower case are the same in usernames.
     """
-    is_named = means(subject.name, user.username) if subject.kind is SubjectKind.USER else _name_matches(subject, user)
+    is_named = (
+        means(subject.name, user.username)
+        if subject.kind is SubjectKind.USER
+        else _name_matches(subject, user)
+    )
     return is_named and _rest_matches(subject, user)
 
 
@@ -236,7 +259,9 @@ def matches_exactly(subject: Subject, user: UserInfo) -> bool:
 
 def means(pattern: str, username: str) -> bool:
     """Whether an agent's username or glob matches a username, in upper or lower case."""
-    return bool(glob(pattern).fullmatch(username) or glob(folded(pattern)).fullmatch(folded(username)))
+    return bool(
+        glob(pattern).fullmatch(username) or glob(folded(pattern)).fullmatch(folded(username))
+    )
 
 
 def shown(subject: Subject) -> str:
@@ -257,18 +282,27 @@ def glob(pattern: str, *, one: str = ".") -> re.Pattern[str]:
     The text between two stars is an atomic group, which is searched only once. So a pattern with
     many stars is not slow.
     """
-    first, *others = ("".join(one if char == "?" else re.escape(char) for char in part) for part in pattern.split("*"))
+    first, *others = (
+        "".join(one if char == "?" else re.escape(char) for char in part)
+        for part in pattern.split("*")
+    )
     if not others:
         return re.compile(first, re.DOTALL)
     *middle, last = others
-    return re.compile(first + "".join(f"(?>.*?{part})" for part in middle if part) + ".*" + last, re.DOTALL)
+    return re.compile(
+        first + "".join(f"(?>.*?{part})" for part in middle if part) + ".*" + last, re.DOTALL
+    )
 
 
 def _name_matches(subject: Subject, user: UserInfo) -> bool:
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
             prefix = f"{SERVICE_ACCOUNT}{subject.namespace}:"
-            return user.username.startswith(prefix) if subject.name == "*" else user.username == prefix + subject.name
+            return (
+                user.username.startswith(prefix)
+                if subject.name == "*"
+                else user.username == prefix + subject.name
+            )
         case SubjectKind.USER:
             return bool(glob(subject.name).fullmatch(user.username))
         case SubjectKind.GROUP:
@@ -305,15 +339,21 @@ def _agent_key(username: str, found: list[tuple[AgentIdentity, Subject]]) -> str
     """
     if any(_names_one(subject) and not _is_conditional(subject) for _, subject in found):
         return _plain_key(username)
-    return json.dumps(sorted({_matched(username, identity, subject) for identity, subject in found}))
+    return json.dumps(
+        sorted({_matched(username, identity, subject) for identity, subject in found})
+    )
 
 
 def _matched(username: str, identity: AgentIdentity, subject: Subject) -> str:
-    return f"{identity.meta.name}/{subject.kind}:{username if _names_one(subject) else subject.name}"
+    return (
+        f"{identity.meta.name}/{subject.kind}:{username if _names_one(subject) else subject.name}"
+    )
 
 
 def _names_one(subject: Subject) -> bool:
-    return subject.kind is SubjectKind.SERVICE_ACCOUNT or (subject.kind is SubjectKind.USER and not is_glob(subject.name))
+    return subject.kind is SubjectKind.SERVICE_ACCOUNT or (
+        subject.kind is SubjectKind.USER and not is_glob(subject.name)
+    )
 
 
 def _is_conditional(subject: Subject) -> bool:

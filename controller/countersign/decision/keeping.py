@@ -12,7 +12,13 @@ from countersign.decision.needless import asker
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.data_owners import DEPLOYERS
 from countersign.resources.guarded_kinds import KINDS, NAMESPACES, RUNNING
-from countersign.resources.types import ChangeRequest, GroupResource, Mode, Protect, ProtectedEnvironment
+from countersign.resources.types import (
+    ChangeRequest,
+    GroupResource,
+    Mode,
+    Protect,
+    ProtectedEnvironment,
+)
 
 UNKEPT: Final = DEPLOYERS | frozenset(
     GroupResource(group, resource)
@@ -45,7 +51,9 @@ def kept_for(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
         covers = namespace is not None and environment.covers(name, namespace.labels)
         return covers and protects_from(environment.protect_from, who)
 
-    holding = (each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE and holds(each))
+    holding = (
+        each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE and holds(each)
+    )
     return max((each.keep_deleted for each in holding), default=timedelta())
 
 
@@ -59,7 +67,9 @@ def own_work_times(environments: Iterable[ProtectedEnvironment]) -> tuple[timede
         for each in environments
         if each.own_work and each.mode is Mode.ENFORCE and each.protect is Protect.EVERYTHING
     ]
-    return max((free for free, _ in times), default=timedelta()), max((kept for _, kept in times), default=timedelta())
+    return max((free for free, _ in times), default=timedelta()), max(
+        (kept for _, kept in times), default=timedelta()
+    )
 
 
 def takes_others_along(kind: GroupResource) -> bool:

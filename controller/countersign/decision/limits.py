@@ -54,26 +54,48 @@ class Full:
 
 
 def reached(
-    requester: Requester, bounds: Bounds, snapshot: Snapshot, unseen: Iterable[ChangeRequest], now: datetime, *, gone: Collection[str] = ()
+    requester: Requester,
+    bounds: Bounds,
+    snapshot: Snapshot,
+    unseen: Iterable[ChangeRequest],
+    now: datetime,
+    *,
+    gone: Collection[str] = (),
 ) -> Full | None:
     """The first limit that one more request by this requester would exceed.
 
     `unseen`: open requests that the snapshot does not have yet. `gone`: the UIDs of targets that
     are known to be deleted.
     """
-    more = [(request, queues_of(request.requester)) for request in unseen if now < request.expires_at]
+    more = [
+        (request, queues_of(request.requester)) for request in unseen if now < request.expires_at
+    ]
     groups = (
         ("this requester", bounds.requester, of_requester(requester.key)),
-        *((f"the agent identity {name}", bounds.identity, of_identity(name)) for name in requester.agents),
+        *(
+            (f"the agent identity {name}", bounds.identity, of_identity(name))
+            for name in requester.agents
+        ),
         ("all requesters together", bounds.everybody, EVERYBODY),
     )
     for whose, most, queue in groups:
-        opened = snapshot.queues.open(queue, now) + [request for request, queues in more if queue in queues]
+        opened = snapshot.queues.open(queue, now) + [
+            request for request, queues in more if queue in queues
+        ]
         # The exact count verifies signatures, which is slow: do it only near the limit.
         if len(opened) < most:
             continue
-        waiting = sorted((request for request in opened if _is_waiting(request, snapshot, now)), key=lambda request: request.expires_at)
-        there = [request for request in waiting if not (request.target.uid in gone or _has_ended(request) or needless(request, snapshot))]
+        waiting = sorted(
+            (request for request in opened if _is_waiting(request, snapshot, now)),
+            key=lambda request: request.expires_at,
+        )
+        there = [
+            request
+            for request in waiting
+            if not (
+                request.target.uid in gone or _has_ended(request) or needless(request, snapshot)
+            )
+        ]
         for bound, counted in ((most, there), (most * _GONE, waiting)):
             if len(counted) >= bound:
                 return Full(whose, bound, tuple(counted))
@@ -86,4 +108,7 @@ def _has_ended(request: ChangeRequest) -> bool:
 
 def _is_waiting(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
     """Whether people still have to decide on it."""
-    return request.meta.name not in snapshot.approvals or standing(request, snapshot, now).phase is Phase.PENDING
+    return (
+        request.meta.name not in snapshot.approvals
+        or standing(request, snapshot, now).phase is Phase.PENDING
+    )

@@ -15,7 +15,9 @@ from typing import Final
 # Unicode categories that are invisible: control, format (zero width, direction), surrogates,
 # private use, unassigned, line ends.
 _UNSEEN: Final = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
-_TOGETHER: Final = frozenset({"CJK", "HIRAGANA", "KATAKANA", "KATAKANA-HIRAGANA", "HANGUL", "BOPOMOFO", "IDEOGRAPHIC"})
+_TOGETHER: Final = frozenset(
+    {"CJK", "HIRAGANA", "KATAKANA", "KATAKANA-HIRAGANA", "HANGUL", "BOPOMOFO", "IDEOGRAPHIC"}
+)
 
 
 def unseen(name: str) -> str:
@@ -41,7 +43,11 @@ def mistakable(name: str, known: Iterable[str]) -> str:
     if unicodedata.normalize("NFC", name) != name:
         return "is not in Unicode's composed form (NFC), so the same name typed on a keyboard may be another username"
     scripts = sorted(set(_scripts(name)))
-    return f"mixes letters of {' and '.join(scripts)}, some of which look alike" if len(scripts) > 1 else ""
+    return (
+        f"mixes letters of {' and '.join(scripts)}, some of which look alike"
+        if len(scripts) > 1
+        else ""
+    )
 
 
 def _twin(name: str, known: Iterable[str]) -> str:

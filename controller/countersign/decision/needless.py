@@ -18,7 +18,11 @@ from countersign.resources.types import ChangeRequest, Mode, ProtectedEnvironmen
 def needless(request: ChangeRequest, snapshot: Snapshot) -> str:
     """Why nobody has to sign for the change now; "" if somebody has to, or if that is unclear."""
     target = request.target
-    settings = {REVIEWERS: snapshot.reviewers, IDENTITIES: snapshot.identities, ENVIRONMENTS: snapshot.environments}
+    settings = {
+        REVIEWERS: snapshot.reviewers,
+        IDENTITIES: snapshot.identities,
+        ENVIRONMENTS: snapshot.environments,
+    }
     if request.operation == Operation.CREATE and target.name in settings.get(target.kind, ()):
         return f"{target.name} exists now"
     if target.namespace and target.namespace not in snapshot.namespaces:
@@ -29,7 +33,11 @@ def needless(request: ChangeRequest, snapshot: Snapshot) -> str:
     user = UserInfo(who.username)
     # Stop at the first one, since thousands of requests may wait.
     for each in snapshot.environments.values():
-        if each.mode is Mode.ENFORCE and _may_hold(each, request, snapshot) and hold((each,), who, user).environments:
+        if (
+            each.mode is Mode.ENFORCE
+            and _may_hold(each, request, snapshot)
+            and hold((each,), who, user).environments
+        ):
             return ""
     return f"no environment holds this change back from {who.username} any more"
 
@@ -44,7 +52,9 @@ def asker(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine
     return snapshot.directory.identify(UserInfo(requester.username))
 
 
-def environments_now(request: ChangeRequest, snapshot: Snapshot) -> tuple[ProtectedEnvironment, ...]:
+def environments_now(
+    request: ChangeRequest, snapshot: Snapshot
+) -> tuple[ProtectedEnvironment, ...]:
     """The environments that would hold the change back if it were asked for now, besides those that
     the request names.
 
@@ -53,13 +63,19 @@ def environments_now(request: ChangeRequest, snapshot: Snapshot) -> tuple[Protec
     """
     # The request already names the environments of the Reviewer's teams.
     if request.target.kind == REVIEWERS:
-        return tuple(each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE and not each.approvals.teams)
+        return tuple(
+            each
+            for each in snapshot.environments.values()
+            if each.mode is Mode.ENFORCE and not each.approvals.teams
+        )
     who = asker(request, snapshot)
     found = hold(_touched(request, who, snapshot), who, UserInfo(who.username)).environments
     return tuple(each for each in found if each.mode is Mode.ENFORCE)
 
 
-def _touched(request: ChangeRequest, who: Agent | Human | Machine, snapshot: Snapshot) -> Environments:
+def _touched(
+    request: ChangeRequest, who: Agent | Human | Machine, snapshot: Snapshot
+) -> Environments:
     """The environments that the change touches now.
 
     What is no relabelling counts as the deletion of its target.
@@ -78,9 +94,16 @@ def _touched(request: ChangeRequest, who: Agent | Human | Machine, snapshot: Sna
     # The request does not say the new labels. It names the environments that they left at that
     # time.
     if request.operation == Operation.UPDATE and not request.is_stop:
-        return tuple(e for e in snapshot.covering.of(target.name, labels) if not e.selector.is_empty and _came_after(e, request))
+        return tuple(
+            e
+            for e in snapshot.covering.of(target.name, labels)
+            if not e.selector.is_empty and _came_after(e, request)
+        )
     return matching(
-        Deletion(target, request.change, labels, {}, target.namespace), snapshot, who, losses=None if request.is_stop else request.losses
+        Deletion(target, request.change, labels, {}, target.namespace),
+        snapshot,
+        who,
+        losses=None if request.is_stop else request.losses,
     )
 
 
@@ -89,11 +112,15 @@ def _came_after(environment: ProtectedEnvironment, request: ChangeRequest) -> bo
     return created is None or asked is None or created >= asked
 
 
-def _may_hold(environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot) -> bool:
+def _may_hold(
+    environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot
+) -> bool:
     """Whether the target may be in the environment.
 
     An object without a namespace may be in every environment.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
     namespace = snapshot.namespaces.get(name)
-    return namespace is None or request.target.is_access or environment.covers(name, namespace.labels)
+    return (
+        namespace is None or request.target.is_access or environment.covers(name, namespace.labels)
+    )

@@ -26,7 +26,11 @@ def maker(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
 
     The API server checks the annotation only on objects with one of the labels.
     """
-    return annotations.get(ANNOTATION_CREATED_BY, "") if any(label in labels for label in _LABELS) else ""
+    return (
+        annotations.get(ANNOTATION_CREATED_BY, "")
+        if any(label in labels for label in _LABELS)
+        else ""
+    )
 
 
 def notes_of(who: Actor, username: str) -> frozenset[str]:
@@ -54,13 +58,20 @@ def is_own_work(
     `losses`: None if nobody has counted them yet. Then the target only may be own work, and a live
     look must confirm it.
     """
-    if environment.own_work is None or created is None or now - created > environment.own_work or not requester:
+    if (
+        environment.own_work is None
+        or created is None
+        or now - created > environment.own_work
+        or not requester
+    ):
         return False
     if deletion.kind != NAMESPACES and not _may_be_own(environment, deletion):
         return False
     # Every namespace's annotation is checked.
     by = (
-        deletion.annotations.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else maker(deletion.labels, deletion.annotations)
+        deletion.annotations.get(ANNOTATION_CREATED_BY, "")
+        if deletion.kind == NAMESPACES
+        else maker(deletion.labels, deletion.annotations)
     )
     # A StatefulSet's controller created the claim: the live look finds who created the set.
     is_unclear = deletion.kind == CLAIMS and not by
@@ -68,12 +79,18 @@ def is_own_work(
         return False
     # `undo` creates under a person's name what others made.
     is_person = any(name.startswith(PERSON) for name in requester)
-    if (is_person or deletion.kind == NAMESPACES) and _replaces_what_people_signed_for(deletion.target, snapshot):
+    if (is_person or deletion.kind == NAMESPACES) and _replaces_what_people_signed_for(
+        deletion.target, snapshot
+    ):
         return False
     if losses is None:
         return True
     if environment.protect is Protect.DATA:
-        return losses.volumes == 0 and losses.data_makers is not None and losses.data_makers <= requester
+        return (
+            losses.volumes == 0
+            and losses.data_makers is not None
+            and losses.data_makers <= requester
+        )
     return losses.volumes is not None and losses.makers is not None and losses.makers <= requester
 
 
@@ -83,7 +100,11 @@ def _may_be_own(environment: ProtectedEnvironment, deletion: Deletion) -> bool:
     A kind that the team lists cannot: its controller may delete other people's objects, as Argo
     CD's Application does.
     """
-    return environment.protect is Protect.EVERYTHING and deletion.kind in NOTED - DEPLOYERS and deletion.kind not in environment.resources
+    return (
+        environment.protect is Protect.EVERYTHING
+        and deletion.kind in NOTED - DEPLOYERS
+        and deletion.kind not in environment.resources
+    )
 
 
 def _replaces_what_people_signed_for(target: Target, snapshot: Snapshot) -> bool:
@@ -100,7 +121,11 @@ def _replaces_what_people_signed_for(target: Target, snapshot: Snapshot) -> bool
     }
     for request in snapshot.requests.values():
         deleted = request.target
-        if request.operation == "DELETE" and present.get((deleted.resource, deleted.namespace, deleted.name), deleted.uid) != deleted.uid:
+        if (
+            request.operation == "DELETE"
+            and present.get((deleted.resource, deleted.namespace, deleted.name), deleted.uid)
+            != deleted.uid
+        ):
             approvals = snapshot.approvals.get(request.meta.name, ())
             if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
                 return True

@@ -25,11 +25,17 @@ def site_fault(key: PublicKey, page: Page | None) -> str:
     """Why this passkey does not count here; "" if it does, or if it is no passkey."""
     if not key.site or (page is not None and page.host == key.site):
         return ""
-    ours = f"here people sign at {page.host}. Make a new one there" if page else "no page is configured here. Sign with an SSH key"
+    ours = (
+        f"here people sign at {page.host}. Make a new one there"
+        if page
+        else "no page is configured here. Sign with an SSH key"
+    )
     return f"it is a passkey of {key.site}, and {ours}."
 
 
-def passkey_errors(key: ReviewerKey, public: PublicKey, page: Page | None, now: datetime) -> Iterator[str]:
+def passkey_errors(
+    key: ReviewerKey, public: PublicKey, page: Page | None, now: datetime
+) -> Iterator[str]:
     """What a Reviewer's new key must satisfy.
 
     With kubectl, signing ends when somebody's login does. A passkey needs no login, so it must
@@ -37,7 +43,11 @@ def passkey_errors(key: ReviewerKey, public: PublicKey, page: Page | None, now: 
     """
     if fault := site_fault(public, page):
         yield f"The key {key.name!r} cannot be registered: {fault}"
-    elif page is not None and public.site and (key.not_after is None or key.not_after > now + page.keys_last):
+    elif (
+        page is not None
+        and public.site
+        and (key.not_after is None or key.not_after > now + page.keys_last)
+    ):
         yield (
             f"The key {key.name!r} is a passkey, which works without a login to the cluster. Let it expire: "
             f"set notAfter to a time within {render_duration(page.keys_last)}, and renew it while this person still works with you."

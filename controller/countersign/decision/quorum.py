@@ -33,7 +33,13 @@ from countersign.decision.votes import (
 )
 from countersign.resources.names import LOGIN, OUTDATED
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Approval, ChangeRequest, Losses, ProtectedEnvironment, Requester
+from countersign.resources.types import (
+    Approval,
+    ChangeRequest,
+    Losses,
+    ProtectedEnvironment,
+    Requester,
+)
 from countersign.resources.usernames import folded
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
@@ -92,7 +98,11 @@ class Tally:
 
         It stays below `required` while any environment still waits.
         """
-        missing = max(self.required - len(self.votes), *(each.required - len(each.votes) for each in self.environments), 0)
+        missing = max(
+            self.required - len(self.votes),
+            *(each.required - len(each.votes) for each in self.environments),
+            0,
+        )
         return max(self.required - missing, 0)
 
 
@@ -137,13 +147,19 @@ def standing(
     if request.executed and request.operation != Operation.DELETE:
         return Standing(Phase.ENDED, result, "the change was made")
     if losses is not None and losses.exceed(request.losses):
-        return Standing(Phase.ENDED, result, "the deletion would now destroy more than people signed for")
+        return Standing(
+            Phase.ENDED, result, "the deletion would now destroy more than people signed for"
+        )
     if now >= request.expires_at:
         return Standing(Phase.ENDED, result, f"it expired at {timestamp(request.expires_at)}")
     if result.usable_until is None:
         return Standing(Phase.PENDING, result)
     if now >= result.usable_until:
-        return Standing(Phase.ENDED, result, f"it was approved, but not used before {timestamp(result.usable_until)}")
+        return Standing(
+            Phase.ENDED,
+            result,
+            f"it was approved, but not used before {timestamp(result.usable_until)}",
+        )
     return Standing(Phase.USABLE, result)
 
 
@@ -165,7 +181,9 @@ def tally(
     signed: dict[str, str] = {}  # by folded username, since one person may have two Reviewers
     keys: set[bytes] = set()
     refused: dict[str, str] = {}
-    rejection = next((approval for approval in approvals if approval.verdict is ReviewerVerdict.REJECT), None)
+    rejection = next(
+        (approval for approval in approvals if approval.verdict is ReviewerVerdict.REJECT), None
+    )
     for approval in approvals[:MOST_APPROVALS]:
         if approval.verdict is not ReviewerVerdict.APPROVE:
             continue
@@ -188,7 +206,9 @@ def tally(
         votes[approval.reviewer] = vote
         signed |= dict.fromkeys(usernames, approval.reviewer)
     more = _further_signatures(request, snapshot, who)
-    tallies = tuple(_judge(environment, tuple(votes.values()), snapshot, more) for environment in judged)
+    tallies = tuple(
+        _judge(environment, tuple(votes.values()), snapshot, more) for environment in judged
+    )
     required = max([request.required, *(each.required for each in tallies)])
     by = confirmer(request, judged, snapshot, now, who)
     confirmation = confirmed(request, by, judged, snapshot, now)
@@ -200,7 +220,13 @@ def tally(
     window = min((each.use_within for each in tallies), default=timedelta(hours=1))
     window = min(window, timedelta(hours=1)) if request.target.is_access else window
     if request.target.resource == LOGIN:
-        window = min((each.use_within for each in cloud_accounts(request.target.namespace, request.target.name, snapshot)), default=window)
+        window = min(
+            (
+                each.use_within
+                for each in cloud_accounts(request.target.namespace, request.target.name, snapshot)
+            ),
+            default=window,
+        )
     return Tally(
         votes=tuple(votes.values()),
         required=required,
@@ -215,7 +241,13 @@ def tally(
     )
 
 
-def check(approval: Approval, request: ChangeRequest | None, creator: UserInfo, snapshot: Snapshot, now: datetime) -> Vote:
+def check(
+    approval: Approval,
+    request: ChangeRequest | None,
+    creator: UserInfo,
+    snapshot: Snapshot,
+    now: datetime,
+) -> Vote:
     """Whether this Approval may be created by this API user now.
 
     Raises ApprovalRefused with the exact reason.
@@ -224,18 +256,28 @@ def check(approval: Approval, request: ChangeRequest | None, creator: UserInfo, 
     """
     # 1. The request exists, is unchanged, and is still open.
     if request is None:
-        raise ApprovalRefused(Fault.NO_REQUEST, f"There is no change request {approval.change_request!r}; copy the name from the refusal.")
+        raise ApprovalRefused(
+            Fault.NO_REQUEST,
+            f"There is no change request {approval.change_request!r}; copy the name from the refusal.",
+        )
     statement = check_request(request, snapshot)
     # 2. The reviewer creates it in person.
     check_creator(approval, creator, snapshot)
     # 3. This person may sign for this requester.
     reviewer = snapshot.reviewers.get(approval.reviewer)
-    confirms, now_holding = approval.verdict is ReviewerVerdict.CONFIRM, environments_now(request, snapshot)
+    confirms, now_holding = (
+        approval.verdict is ReviewerVerdict.CONFIRM,
+        environments_now(request, snapshot),
+    )
     judged = _judged(request, snapshot, now_holding)
     if confirms:
-        reviewer = check_confirmer(approval.reviewer, confirmer(request, judged, snapshot, now), request, now)
+        reviewer = check_confirmer(
+            approval.reviewer, confirmer(request, judged, snapshot, now), request, now
+        )
     else:
-        check_bearer(approval.reviewer, reviewer, request, snapshot, _barred(request, snapshot, None))
+        check_bearer(
+            approval.reviewer, reviewer, request, snapshot, _barred(request, snapshot, None)
+        )
     assert reviewer is not None
     # 4. The signature is valid, by a key that is registered now.
     try:
@@ -246,10 +288,15 @@ def check(approval: Approval, request: ChangeRequest | None, creator: UserInfo, 
         if approval.statements:
             why = diagnosis.explain_list(request)
         else:
-            why = diagnosis.explain(parse_signature(approval.signature), request, snapshot.requests.values())
+            why = diagnosis.explain(
+                parse_signature(approval.signature), request, snapshot.requests.values()
+            )
         raise ApprovalRefused(refused.fault, why, signature=refused.signature) from refused
     if is_page(creator, snapshot) and not public.site:
-        raise ApprovalRefused(Fault.SERVICE_ACCOUNT, f"Countersign's page may only send what a passkey has signed, and {key.name} is none.")
+        raise ApprovalRefused(
+            Fault.SERVICE_ACCOUNT,
+            f"Countersign's page may only send what a passkey has signed, and {key.name} is none.",
+        )
     vote = Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, now)
     # 5. It counts for at least one environment.
     if not confirms:
@@ -260,16 +307,27 @@ def check(approval: Approval, request: ChangeRequest | None, creator: UserInfo, 
     state = standing(request, snapshot, now, environments=now_holding)
     if state.phase in (Phase.REJECTED, Phase.ENDED):
         raise ApprovalRefused(
-            Fault.ENDED, f"The change request {request.meta.name} has ended: {state.why}. Only a new request can be signed."
+            Fault.ENDED,
+            f"The change request {request.meta.name} has ended: {state.why}. Only a new request can be signed.",
         )
-    later = max(snapshot.rounds.get(act_of(request), ()), key=lambda each: each.round, default=request)
+    later = max(
+        snapshot.rounds.get(act_of(request), ()), key=lambda each: each.round, default=request
+    )
     if later.round > request.round:
         raise ApprovalRefused(
-            Fault.ENDED, f"The change request {request.meta.name} has ended. Sign the next one instead: {later.meta.name}."
+            Fault.ENDED,
+            f"The change request {request.meta.name} has ended. Sign the next one instead: {later.meta.name}.",
         )
     # 7. It adds something.
     if approval.verdict is ReviewerVerdict.APPROVE:
-        before = next((vote for vote in state.tally.votes if not reviewer.known_as.isdisjoint(_known_as(vote.reviewer, snapshot))), None)
+        before = next(
+            (
+                vote
+                for vote in state.tally.votes
+                if not reviewer.known_as.isdisjoint(_known_as(vote.reviewer, snapshot))
+            ),
+            None,
+        )
         _check_adds(before, request, len(snapshot.approvals.get(request.meta.name, ())))
     return vote
 
@@ -283,7 +341,8 @@ def _check_adds(before: Vote | None, request: ChangeRequest, present: int) -> No
         )
     if present >= MOST_APPROVALS:
         raise ApprovalRefused(
-            Fault.CROWDED, f"{request.meta.name} has {present} approvals, and Countersign counts no more. Reject it, and ask again."
+            Fault.CROWDED,
+            f"{request.meta.name} has {present} approvals, and Countersign counts no more. Reject it, and ask again.",
         )
 
 
@@ -293,26 +352,44 @@ def _known_as(reviewer: str, snapshot: Snapshot) -> frozenset[str]:
 
 
 def _vote(
-    approval: Approval, request: ChangeRequest, snapshot: Snapshot, barred_people: frozenset[str], now: datetime
+    approval: Approval,
+    request: ChangeRequest,
+    snapshot: Snapshot,
+    barred_people: frozenset[str],
+    now: datetime,
 ) -> tuple[Vote, bytes]:
     """The vote, and the key that signed it."""
     created = approval.meta.created
     if created is None or created > request.expires_at:
-        raise ApprovalRefused(Fault.LATE, f"It was created after the change request expired ({timestamp(request.expires_at)}).")
+        raise ApprovalRefused(
+            Fault.LATE,
+            f"It was created after the change request expired ({timestamp(request.expires_at)}).",
+        )
     statement = check_request(request, snapshot)
     reviewer = snapshot.reviewers.get(approval.reviewer)
     check_bearer(approval.reviewer, reviewer, request, snapshot, barred_people)
     assert reviewer is not None
     key, public = prove(approval, reviewer, statement, now, snapshot.page)
-    return Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, created), public.blob
+    return Vote(
+        approval.meta.name, reviewer.meta.name, key.name, public.hardware, created
+    ), public.blob
 
 
-def _check_use(vote: Vote, environments: tuple[ProtectedEnvironment, ...], snapshot: Snapshot) -> None:
-    if not environments or any(_counts(vote, environment, snapshot) for environment in environments):
+def _check_use(
+    vote: Vote, environments: tuple[ProtectedEnvironment, ...], snapshot: Snapshot
+) -> None:
+    if not environments or any(
+        _counts(vote, environment, snapshot) for environment in environments
+    ):
         return
     if not any(_in_team(vote.reviewer, environment, snapshot) for environment in environments):
-        teams = sorted({team for environment in environments for team in environment.approvals.teams})
-        raise ApprovalRefused(Fault.WRONG_TEAM, f"{vote.reviewer} is in none of the teams that may sign here: {', '.join(teams)}.")
+        teams = sorted(
+            {team for environment in environments for team in environment.approvals.teams}
+        )
+        raise ApprovalRefused(
+            Fault.WRONG_TEAM,
+            f"{vote.reviewer} is in none of the teams that may sign here: {', '.join(teams)}.",
+        )
     raise _no_hardware(vote)
 
 
@@ -323,7 +400,9 @@ def _no_hardware(vote: Vote) -> ApprovalRefused:
     )
 
 
-def _judged(request: ChangeRequest, snapshot: Snapshot, environments: Iterable[ProtectedEnvironment]) -> tuple[ProtectedEnvironment, ...]:
+def _judged(
+    request: ChangeRequest, snapshot: Snapshot, environments: Iterable[ProtectedEnvironment]
+) -> tuple[ProtectedEnvironment, ...]:
     """The environments that match now, and those that the request names and that still exist."""
     by_name = {environment.meta.name: environment for environment in environments}
     for name in request.environments:
@@ -332,15 +411,21 @@ def _judged(request: ChangeRequest, snapshot: Snapshot, environments: Iterable[P
     return tuple(by_name[name] for name in sorted(by_name))
 
 
-def _judge(environment: ProtectedEnvironment, votes: tuple[Vote, ...], snapshot: Snapshot, more: int) -> EnvironmentTally:
+def _judge(
+    environment: ProtectedEnvironment, votes: tuple[Vote, ...], snapshot: Snapshot, more: int
+) -> EnvironmentTally:
     counting = tuple(vote for vote in votes if _counts(vote, environment, snapshot))
     required = environment.approvals.required + more
     quorum_at = counting[required - 1].at if len(counting) >= required else None
-    return EnvironmentTally(environment.meta.name, required, counting, quorum_at, environment.approvals.use_within)
+    return EnvironmentTally(
+        environment.meta.name, required, counting, quorum_at, environment.approvals.use_within
+    )
 
 
 def _counts(vote: Vote, environment: ProtectedEnvironment, snapshot: Snapshot) -> bool:
-    return _in_team(vote.reviewer, environment, snapshot) and (vote.hardware or not environment.approvals.hardware_keys_only)
+    return _in_team(vote.reviewer, environment, snapshot) and (
+        vote.hardware or not environment.approvals.hardware_keys_only
+    )
 
 
 def _in_team(reviewer: str, environment: ProtectedEnvironment, snapshot: Snapshot) -> bool:
@@ -349,7 +434,9 @@ def _in_team(reviewer: str, environment: ProtectedEnvironment, snapshot: Snapsho
     return not teams or (person is not None and any(team in teams for team in person.teams))
 
 
-def _quorum(votes: tuple[Vote, ...], required: int, tallies: tuple[EnvironmentTally, ...]) -> datetime | None:
+def _quorum(
+    votes: tuple[Vote, ...], required: int, tallies: tuple[EnvironmentTally, ...]
+) -> datetime | None:
     """When the last quorum was reached: of each environment, and of the largest number required."""
     if len(votes) < required:
         return None
@@ -361,26 +448,50 @@ def _quorum(votes: tuple[Vote, ...], required: int, tallies: tuple[EnvironmentTa
     return max(moments)
 
 
-def _further_signatures(request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None) -> int:
+def _further_signatures(
+    request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None
+) -> int:
     """1 for a machine or an unregistered human, such as a shared admin account, else 0: the person
     who uses such an account may sign too (invariant 3).
     """
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return 1
     if request.requester.agents:
-        asking = Requester(who.username, who.key, sponsors=who.sponsors) if isinstance(who, Agent) else request.requester
+        asking = (
+            Requester(who.username, who.key, sponsors=who.sponsors)
+            if isinstance(who, Agent)
+            else request.requester
+        )
         return int(borrows_unregistered_login(asking, snapshot))
-    return 0 if any(request.requester.username in reviewer.usernames for reviewer in snapshot.reviewers.values()) else 1
+    return (
+        0
+        if any(
+            request.requester.username in reviewer.usernames
+            for reviewer in snapshot.reviewers.values()
+        )
+        else 1
+    )
 
 
-def _barred(request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None) -> frozenset[str]:
+def _barred(
+    request: ChangeRequest, snapshot: Snapshot, who: Agent | Human | Machine | None
+) -> frozenset[str]:
     """The folded names of those who may not sign: the sponsors then and now, and who asks now.
 
     Also their other names, since one person may have two Reviewers.
     """
-    barred = frozenset(map(folded, (*request.requester.sponsors, *sponsors_now(request, snapshot), *_barred_by(who))))
+    barred = frozenset(
+        map(
+            folded,
+            (*request.requester.sponsors, *sponsors_now(request, snapshot), *_barred_by(who)),
+        )
+    )
     people = barred | {folded(request.requester.username)}
-    theirs = (each.known_as for each in snapshot.reviewers.values() if each.meta.name in barred or not people.isdisjoint(each.known_as))
+    theirs = (
+        each.known_as
+        for each in snapshot.reviewers.values()
+        if each.meta.name in barred or not people.isdisjoint(each.known_as)
+    )
     return barred.union(*theirs)
 
 
@@ -400,7 +511,10 @@ def _barred_by(who: Agent | Human | Machine | None) -> tuple[str, ...]:
 
 
 def _eligible(
-    request: ChangeRequest, snapshot: Snapshot, barred_people: frozenset[str], environments: tuple[ProtectedEnvironment, ...]
+    request: ChangeRequest,
+    snapshot: Snapshot,
+    barred_people: frozenset[str],
+    environments: tuple[ProtectedEnvironment, ...],
 ) -> tuple[str, ...]:
     names = []
     for name, reviewer in sorted(snapshot.reviewers.items()):
@@ -408,7 +522,10 @@ def _eligible(
             check_bearer(name, reviewer, request, snapshot, barred_people)
         except ApprovalRefused:
             continue
-        if reviewer.keys and (not environments or any(_in_team(name, environment, snapshot) for environment in environments)):
+        if reviewer.keys and (
+            not environments
+            or any(_in_team(name, environment, snapshot) for environment in environments)
+        ):
             names.append(name)
     return tuple(names)
 

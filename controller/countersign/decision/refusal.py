@@ -29,7 +29,12 @@ from countersign.resources.types import ChangeRequest, Lockdown, Target
 POLL_SECONDS: Final = 60
 _SHOWN: Final = 5
 _RESOURCE: Final = f"changerequests.{GROUP}"
-_UNDONE: Final[Mapping[str, str]] = {"DELETE": "Not deleted", "CREATE": "Not created", "CONNECT": "Not entered", "STOP": "Not stopped"}
+_UNDONE: Final[Mapping[str, str]] = {
+    "DELETE": "Not deleted",
+    "CREATE": "Not created",
+    "CONNECT": "Not entered",
+    "STOP": "Not stopped",
+}
 _TOO_FEW: Final = (
     "Not enough people can sign: require fewer signatures in the environment, or ask an administrator to break the glass "
     f"({MANUAL}breaking-glass.md)."
@@ -52,7 +57,11 @@ class Case:
     @property
     def thing(self) -> str:
         row = KINDS.get(self.target.kind)
-        name = f"{self.target.namespace}/{self.target.name}" if self.target.namespace else self.target.name
+        name = (
+            f"{self.target.namespace}/{self.target.name}"
+            if self.target.namespace
+            else self.target.name
+        )
         return f'{row.words if row else self.target.resource} "{name}" on {self.cluster}'
 
     @property
@@ -60,7 +69,13 @@ class Case:
         return f"{_UNDONE.get(self.operation, 'Not changed')}: {self.thing}"
 
 
-def pending(case: Case, request: ChangeRequest, state: Standing | None, before: str = "", advice: Advice = NO_ADVICE) -> Answer:
+def pending(
+    case: Case,
+    request: ChangeRequest,
+    state: Standing | None,
+    before: str = "",
+    advice: Advice = NO_ADVICE,
+) -> Answer:
     """Waiting for signatures. `before`: how the previous round ended, if there was one."""
     name, case = request.meta.name, replace(case, operation="STOP") if request.is_stop else case
     votes = state.tally.counted if state else 0
@@ -84,7 +99,9 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
     helm = tuple(f"countersign: {each}" for each in advice.helm)
     match case.who:
         case Agent() | Machine() if advice.further and not before:
-            answer = _refusal(Reason.PENDING, causes, f"{waiting} Report it and wait. Try no other route.")
+            answer = _refusal(
+                Reason.PENDING, causes, f"{waiting} Report it and wait. Try no other route."
+            )
             return replace(answer, warnings=(*answer.warnings, *helm) if helm else ())
         case Agent() | Machine():
             answer = _refusal(
@@ -93,9 +110,15 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
                 f"{waiting} {_TELL} {case.undone}. Say why: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
                 " ".join(filter(None, (needs, *advice.sentences, _wait(name)))),
             )
-            return replace(answer, warnings=(f"countersign: {waiting} {_TELL} {_wait('NAME')}", *helm))
+            return replace(
+                answer, warnings=(f"countersign: {waiting} {_TELL} {_wait('NAME')}", *helm)
+            )
         case Human() if state and state.tally.confirmer:
-            next_time = " Next time, kubectl countersign delete does all of it." if case.operation == "DELETE" else ""
+            next_time = (
+                " Next time, kubectl countersign delete does all of it."
+                if case.operation == "DELETE"
+                else ""
+            )
             return _refusal(
                 Reason.PENDING,
                 causes,
@@ -105,7 +128,9 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
             )
         case Human(reviewer=reviewer):
             if not reviewer:
-                needs += " You are not a registered Reviewer, so it needs one signature more than usual."
+                needs += (
+                    " You are not a registered Reviewer, so it needs one signature more than usual."
+                )
             if advice.by_touch:
                 needs += f" {_GET_A_KEY}"
             if state and len(able) < required:
@@ -124,7 +149,11 @@ def pending(case: Case, request: ChangeRequest, state: Standing | None, before: 
 def rejected(case: Case, request: ChangeRequest, sentence: str, until: datetime | None) -> Answer:
     name = request.meta.name
     by_human = isinstance(case.who, Human)
-    again = f" You may ask again after {_minute(until)}{'' if by_human else ', if the person you work for wants that'}." if until else ""
+    again = (
+        f" You may ask again after {_minute(until)}{'' if by_human else ', if the person you work for wants that'}."
+        if until
+        else ""
+    )
     return _refusal(
         Reason.REJECTED,
         _causes("Rejected", name, human=True),
@@ -138,9 +167,16 @@ def road_closed(closed: Closed, helm: Sequence[str] = ()) -> Answer:
     """One line, and the same for each object, so that kubectl shows its warning once."""
     name = closed.request.meta.name
     if closed.until is None:
-        outcome, line = "Pending", f"WAITING FOR HUMAN SIGNATURES: {name}. Until then, end nothing that others made there. Report it."
+        outcome, line = (
+            "Pending",
+            f"WAITING FOR HUMAN SIGNATURES: {name}. Until then, end nothing that others made there. Report it.",
+        )
     else:
-        outcome, words = ("Rejected", "REJECTED BY A HUMAN") if closed.rejected else ("Refused", "WITHDRAWN BY YOU")
+        outcome, words = (
+            ("Rejected", "REJECTED BY A HUMAN")
+            if closed.rejected
+            else ("Refused", "WITHDRAWN BY YOU")
+        )
         line = f"{words}: {name}. End nothing that others made there (until {_minute(closed.until)}). Report it and stop."
     answer = _refusal(Reason.AFTER_REFUSAL, _causes(outcome, name, human=True), line)
     return replace(answer, warnings=(*answer.warnings, *(f"countersign: {each}" for each in helm)))
@@ -182,11 +218,17 @@ def dry_run(case: Case, required: int, name: str, *, confirming: bool = False) -
 
 def limited(case: Case, full: Full) -> Answer:
     """Too many change requests are open. No new one is opened."""
-    waiting = listed([request.meta.name or "one that is being written" for request in full.waiting], _SHOWN)
+    waiting = listed(
+        [request.meta.name or "one that is being written" for request in full.waiting], _SHOWN
+    )
     next_step = f"{f'{_IF_AGENT} ' if isinstance(case.who, Human) else ''}tell the person you work for, and end this task here. "
     return _refusal(
         Reason.LIMITED,
-        (*_causes("Limited", "", human=True), ("waiting", str(len(full.waiting))), ("limit", str(full.most))),
+        (
+            *_causes("Limited", "", human=True),
+            ("waiting", str(len(full.waiting))),
+            ("limit", str(full.most)),
+        ),
         f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{case.undone}. Countersign has opened no change request for it.",
         f"{len(full.waiting)} change requests of {full.whose} wait for human signatures. The limit is {full.most}. "
         f"{_NO_WAY_ROUND}: another identity or another route does not help.",
@@ -197,7 +239,9 @@ def limited(case: Case, full: Full) -> Answer:
 
 def locked(case: Case, lockdown: Lockdown | None) -> Answer:
     """For agents only: a lockdown does not stop people."""
-    incident, since = (lockdown.incident, _minute(lockdown.since)) if lockdown else ("unknown", "now")
+    incident, since = (
+        (lockdown.incident, _minute(lockdown.since)) if lockdown else ("unknown", "now")
+    )
     return _refusal(
         Reason.LOCKED,
         (*_causes("Locked", "", human=True), ("incident", incident)),
@@ -210,7 +254,11 @@ def locked(case: Case, lockdown: Lockdown | None) -> Answer:
 
 
 def forbidden(case: Case, sentence: str) -> Answer:
-    return _refusal(Reason.FORBIDDEN, _causes("Forbidden", "", human=True), f"NOT ALLOWED. {case.undone}. {sentence}")
+    return _refusal(
+        Reason.FORBIDDEN,
+        _causes("Forbidden", "", human=True),
+        f"NOT ALLOWED. {case.undone}. {sentence}",
+    )
 
 
 def drops_claims(case: Case, stateful_set: str, claims: Sequence[str]) -> Answer:
@@ -266,9 +314,16 @@ def _wait(name: str) -> str:
     return f"Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
 
 
-def _refusal(reason: Reason, causes: tuple[tuple[str, str], ...], first: str, *more: str, code: int = 403) -> Answer:
+def _refusal(
+    reason: Reason, causes: tuple[tuple[str, str], ...], first: str, *more: str, code: int = 403
+) -> Answer:
     return Answer(
-        allowed=False, reason=reason, code=code, message="\n".join((first, *more)), causes=causes, warnings=(f"countersign: {first}",)
+        allowed=False,
+        reason=reason,
+        code=code,
+        message="\n".join((first, *more)),
+        causes=causes,
+        warnings=(f"countersign: {first}",),
     )
 
 

@@ -23,7 +23,8 @@ def registration_is_closed(snapshot: Snapshot, now: datetime) -> bool:
     if default is None or default.registration is Registration.CLOSED:
         return True
     return any(was_approved(request, snapshot) for request in snapshot.requests.values()) and all(
-        len(able_to_sign(environment, snapshot, now)) > environment.approvals.required for environment in snapshot.environments.values()
+        len(able_to_sign(environment, snapshot, now)) > environment.approvals.required
+        for environment in snapshot.environments.values()
     )
 
 
@@ -33,6 +34,8 @@ def was_approved(request: ChangeRequest, snapshot: Snapshot) -> bool:
     Their keys may have changed since: each Approval was verified when it was created.
     """
     signed = {
-        approval.reviewer for approval in snapshot.approvals.get(request.meta.name, ()) if approval.verdict is ReviewerVerdict.APPROVE
+        approval.reviewer
+        for approval in snapshot.approvals.get(request.meta.name, ())
+        if approval.verdict is ReviewerVerdict.APPROVE
     }
     return len(signed) >= request.required

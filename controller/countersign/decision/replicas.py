@@ -22,7 +22,9 @@ from countersign.resources.types import Change, ChangeRequest
 _STOPPED: Final = f"sha256:{sha256({'spec': {'replicas': 0}})}"
 
 
-def as_asked(deletion: Deletion, request: Request, key: str, snapshot: Snapshot, now: datetime) -> Deletion:
+def as_asked(
+    deletion: Deletion, request: Request, key: str, snapshot: Snapshot, now: datetime
+) -> Deletion:
     """The deletion of a workload as this requester asked for it before, at whatever size; with the
     stop, if the request is one.
     """
@@ -32,11 +34,19 @@ def as_asked(deletion: Deletion, request: Request, key: str, snapshot: Snapshot,
     earlier = (
         replace(each.change, lines=())
         for each in reversed(snapshot.queues.open(of_requester(key), now))
-        if each.operation == Operation.DELETE and each.target.uid == deletion.target.uid and fits(each, live)
+        if each.operation == Operation.DELETE
+        and each.target.uid == deletion.target.uid
+        and fits(each, live)
     )
     count = replicas_of(live)
-    stop = Change(_digest_at(live, 0), _STOPPED, (f"spec.replicas: {count} -> 0",)) if stops(request) else None
-    return replace(deletion, change=next(earlier, Change(digest_deleted(live), replicas=count)), stop=stop)
+    stop = (
+        Change(_digest_at(live, 0), _STOPPED, (f"spec.replicas: {count} -> 0",))
+        if stops(request)
+        else None
+    )
+    return replace(
+        deletion, change=next(earlier, Change(digest_deleted(live), replicas=count)), stop=stop
+    )
 
 
 def fits(request: ChangeRequest, live: JsonObject) -> bool:
@@ -47,13 +57,21 @@ def fits(request: ChangeRequest, live: JsonObject) -> bool:
     if request.is_stop:
         return request.change.old == _digest_at(live, 0)
     noted = request.change.replicas if request.target.kind in SCALED else None
-    return request.change.old == digest_deleted(live) or (noted is not None and noted > 0 and request.change.old == _digest_at(live, noted))
+    return request.change.old == digest_deleted(live) or (
+        noted is not None and noted > 0 and request.change.old == _digest_at(live, noted)
+    )
 
 
 def is_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
     """Whether the target of a deletion or a stop is still there, but changed."""
-    ends = (request.operation == Operation.DELETE or request.is_stop) and request.target.kind not in SETTINGS
-    return ends and text(live, "metadata", "uid") == request.target.uid and not fits(request, live or {})
+    ends = (
+        request.operation == Operation.DELETE or request.is_stop
+    ) and request.target.kind not in SETTINGS
+    return (
+        ends
+        and text(live, "metadata", "uid") == request.target.uid
+        and not fits(request, live or {})
+    )
 
 
 def check_target(request: ChangeRequest, live: JsonObject | None) -> None:

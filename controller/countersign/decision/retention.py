@@ -18,7 +18,11 @@ def dropped(stateful_set: JsonObject, claims: Iterable[str], *, new: bool) -> tu
     For a `new` set, also when it is deleted.
     """
     when = ("whenScaled", "whenDeleted") if new else ("whenScaled",)
-    return claims_of(stateful_set, claims) if any(text(stateful_set, *POLICY, each) == "Delete" for each in when) else ()
+    return (
+        claims_of(stateful_set, claims)
+        if any(text(stateful_set, *POLICY, each) == "Delete" for each in when)
+        else ()
+    )
 
 
 def claims_of(stateful_set: JsonObject, claims: Iterable[str]) -> tuple[str, ...]:
@@ -27,5 +31,14 @@ def claims_of(stateful_set: JsonObject, claims: Iterable[str]) -> tuple[str, ...
     Their names have the form TEMPLATE-SET-ORDINAL.
     """
     name = text(stateful_set, "metadata", "name")
-    stems = {f"{text(template, 'metadata', 'name')}-{name}" for template in items(stateful_set, "spec", "volumeClaimTemplates")}
-    return tuple(sorted(claim for claim in claims if (parts := claim.rpartition("-"))[0] in stems and parts[2].isdecimal()))
+    stems = {
+        f"{text(template, 'metadata', 'name')}-{name}"
+        for template in items(stateful_set, "spec", "volumeClaimTemplates")
+    }
+    return tuple(
+        sorted(
+            claim
+            for claim in claims
+            if (parts := claim.rpartition("-"))[0] in stems and parts[2].isdecimal()
+        )
+    )

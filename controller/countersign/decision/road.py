@@ -33,7 +33,9 @@ class Closed:
     rejected: bool = False
 
 
-def closed_roads(who: Agent, snapshot: Snapshot, now: datetime, only: str = "") -> Mapping[str, Closed]:
+def closed_roads(
+    who: Agent, snapshot: Snapshot, now: datetime, only: str = ""
+) -> Mapping[str, Closed]:
     """By namespace; of all, or `only` of one.
 
     A signed deletion of the namespace covers everything in it, so it opens the road.
@@ -44,7 +46,12 @@ def closed_roads(who: Agent, snapshot: Snapshot, now: datetime, only: str = "") 
         is_namespace = request.target.kind == NAMESPACES
         home = request.target.name if is_namespace else request.target.namespace
         is_own = request.requester.agents and request.requester.username == who.username
-        if not is_own or only not in ("", home) or (home in found and not is_namespace) or not _is_about(home, request, snapshot):
+        if (
+            not is_own
+            or only not in ("", home)
+            or (home in found and not is_namespace)
+            or not _is_about(home, request, snapshot)
+        ):
             continue
         state = standing(request, snapshot, now, environments=environments_now(request, snapshot))
         if state.phase is Phase.USABLE and is_namespace and request.operation == Operation.DELETE:
@@ -52,7 +59,9 @@ def closed_roads(who: Agent, snapshot: Snapshot, now: datetime, only: str = "") 
         elif state.phase is Phase.PENDING and not request.expired_as:
             found.setdefault(home, Closed(request))
         elif (rejection := state.tally.rejection) or request.withdrawn_by == who.username:
-            until = ((rejection.meta.created if rejection else request.expired_at) or now) + _AFTERWARDS
+            until = (
+                (rejection.meta.created if rejection else request.expired_at) or now
+            ) + _AFTERWARDS
             if now < until and not _is_asked_again(request, snapshot):
                 found.setdefault(home, Closed(request, until, rejected=rejection is not None))
     return {home: closed for home, closed in found.items() if home not in signed_away}
@@ -63,7 +72,9 @@ def _is_about(home: str, request: ChangeRequest, snapshot: Snapshot) -> bool:
     back.
     """
     namespace = snapshot.namespaces.get(home)
-    if namespace is None or (request.target.kind == NAMESPACES and request.target.uid != namespace.meta.uid):
+    if namespace is None or (
+        request.target.kind == NAMESPACES and request.target.uid != namespace.meta.uid
+    ):
         return False
     made, asked = namespace.meta.created, request.meta.created
     return not (made and asked and asked < made) and not needless(request, snapshot)
@@ -85,13 +96,20 @@ def ending(request: Request) -> str:
     before, after = mapping(old, "spec"), mapping(request.object, "spec")
     match str(request.kind):
         case "nodes":
-            return "cordon" if after.get("unschedulable") and not before.get("unschedulable") else ""
+            return (
+                "cordon" if after.get("unschedulable") and not before.get("unschedulable") else ""
+            )
         case "resourcequotas":
             return "set to zero" if _zeros(after) - _zeros(before) else ""
         case "jobs.batch" | "cronjobs.batch":
             return "suspend" if after.get("suspend") and not before.get("suspend") else ""
         case _:  # a Scale leaves zero out
-            return "stop" if before.get("replicas") and after.get("replicas", 0 if request.subresource else 1) == 0 else ""
+            return (
+                "stop"
+                if before.get("replicas")
+                and after.get("replicas", 0 if request.subresource else 1) == 0
+                else ""
+            )
 
 
 def _zeros(quota: JsonObject) -> set[str]:
@@ -100,4 +118,6 @@ def _zeros(quota: JsonObject) -> set[str]:
 
 def _is_helms(document: JsonObject) -> bool:
     """Each upgrade deletes old records of the release, and the hooks of the one before."""
-    return text(document, "metadata", "labels", "owner") == "helm" or "helm.sh/hook" in strings(document, "metadata", "annotations")
+    return text(document, "metadata", "labels", "owner") == "helm" or "helm.sh/hook" in strings(
+        document, "metadata", "annotations"
+    )

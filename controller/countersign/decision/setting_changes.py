@@ -18,7 +18,13 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.words import listed
 from countersign.resources.guarded_kinds import ENVIRONMENTS, IDENTITIES, REVIEWERS
 from countersign.resources.names import DEFAULT_ENVIRONMENT
-from countersign.resources.types import AgentIdentity, Mode, ProtectedEnvironment, Reviewer, ReviewerKey
+from countersign.resources.types import (
+    AgentIdentity,
+    Mode,
+    ProtectedEnvironment,
+    Reviewer,
+    ReviewerKey,
+)
 from countersign.signatures.ssh_key import KeyRefused, parse_public_key
 
 
@@ -53,7 +59,9 @@ def setting_hold(
     match old, new:
         case (ProtectedEnvironment() as before, None) if change.kind == ENVIRONMENTS:
             return SettingHold(hold((before,), who, user), ("an environment is deleted",))
-        case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if change.kind == ENVIRONMENTS:
+        case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if (
+            change.kind == ENVIRONMENTS
+        ):
             weaker = weakening.of_environment(before, after)
             if weakening.LIFTS in weaker:
                 # Always a second human, also for a requester in `except`, and in a trial: the
@@ -61,23 +69,35 @@ def setting_hold(
                 return SettingHold(Hold(_enforcing(_all_of(snapshot)), ()), weaker)
             if not weaker:
                 return _FREE
-            held = hold(_all_of(snapshot) if _lets_others_register(before, after) else (before,), who, user)
+            held = hold(
+                _all_of(snapshot) if _lets_others_register(before, after) else (before,), who, user
+            )
             if not held.environments:
-                others = weakening.taken_over(before, after, snapshot.environments.values(), snapshot.namespaces)
+                others = weakening.taken_over(
+                    before, after, snapshot.environments.values(), snapshot.namespaces
+                )
                 weaker = weakening.of_environment(before, after, others)
             return SettingHold(held, weaker)
-        case (None, ProtectedEnvironment() as after) if change.operation is Operation.CREATE and _lets_others_register(None, after):
+        case (None, ProtectedEnvironment() as after) if (
+            change.operation is Operation.CREATE and _lets_others_register(None, after)
+        ):
             return SettingHold(hold(_all_of(snapshot), who, user), ("others may register people",))
         case (AgentIdentity(), None) if change.kind == IDENTITIES:
-            return SettingHold(hold(_all_of(snapshot), who, user), ("an agent is no longer recognised",))
+            return SettingHold(
+                hold(_all_of(snapshot), who, user), ("an agent is no longer recognised",)
+            )
         case (AgentIdentity() as before, AgentIdentity() as after) if change.kind == IDENTITIES:
             weaker = weakening.of_identity(before, after)
             return SettingHold(hold(_all_of(snapshot), who, user), weaker) if weaker else _FREE
         case (Reviewer() | None as before, Reviewer() as after) if change.kind == REVIEWERS:
             return _registration(before, after, who, user, snapshot, now)
-        case (Reviewer(), None) if change.kind == REVIEWERS and change.operation is Operation.DELETE:
+        case (Reviewer(), None) if (
+            change.kind == REVIEWERS and change.operation is Operation.DELETE
+        ):
             return _FREE
-        case (None, ProtectedEnvironment() | AgentIdentity()) if change.operation is Operation.CREATE:
+        case (None, ProtectedEnvironment() | AgentIdentity()) if (
+            change.operation is Operation.CREATE
+        ):
             return _FREE
         case _:
             return SettingHold(Hold((), ()), closed_for_good=True)
@@ -99,10 +119,14 @@ def _lets_others_register(before: ProtectedEnvironment | None, after: ProtectedE
     They could then register reviewers, who sign for every environment.
     """
     known = before.exceptions if before is not None else ()
-    return after.meta.name == DEFAULT_ENVIRONMENT and not weakening.all_covered(after.exceptions, by=known)
+    return after.meta.name == DEFAULT_ENVIRONMENT and not weakening.all_covered(
+        after.exceptions, by=known
+    )
 
 
-def notes(old: Writable | None, new: Writable | None, weaker: tuple[str, ...], *, passes: bool = True) -> tuple[str, ...]:
+def notes(
+    old: Writable | None, new: Writable | None, weaker: tuple[str, ...], *, passes: bool = True
+) -> tuple[str, ...]:
     """Warnings for the requester: what the change does, or would do if the request did not fail.
 
     A mutating policy or webhook may have rewritten the request, and nobody can tell which parts the
@@ -110,16 +134,34 @@ def notes(old: Writable | None, new: Writable | None, weaker: tuple[str, ...], *
     removes.
     """
     removes = "this removes" if passes else "this would remove"
-    removed = (f"{removes} protection: {'; '.join(weaker)}",) if weaker and (old is not None or new is None) else ()
+    removed = (
+        (f"{removes} protection: {'; '.join(weaker)}",)
+        if weaker and (old is not None or new is None)
+        else ()
+    )
     match new:
         case Reviewer():
-            return (*_keys_registered(old if isinstance(old, Reviewer) else None, new, passes=passes), *removed)
+            return (
+                *_keys_registered(old if isinstance(old, Reviewer) else None, new, passes=passes),
+                *removed,
+            )
         case AgentIdentity() if old is None:
-            return (_said_of(f"the agent {new.meta.name} {'is' if passes else 'would be'}", (shown(each) for each in new.subjects)),)
+            return (
+                _said_of(
+                    f"the agent {new.meta.name} {'is' if passes else 'would be'}",
+                    (shown(each) for each in new.subjects),
+                ),
+            )
         case ProtectedEnvironment() if old is None:
             lets = "lets" if passes else "would let"
-            let_through = _said_of(f"the environment {new.meta.name} {lets} through", (shown(each) for each in new.exceptions))
-            return (*_glass_announced(None, new, passes=passes), *((let_through,) if new.exceptions else ()))
+            let_through = _said_of(
+                f"the environment {new.meta.name} {lets} through",
+                (shown(each) for each in new.exceptions),
+            )
+            return (
+                *_glass_announced(None, new, passes=passes),
+                *((let_through,) if new.exceptions else ()),
+            )
         case ProtectedEnvironment() if isinstance(old, ProtectedEnvironment):
             return (*_glass_announced(old, new, passes=passes), *removed)
         case _:
@@ -127,21 +169,34 @@ def notes(old: Writable | None, new: Writable | None, weaker: tuple[str, ...], *
 
 
 def _keys_registered(old: Reviewer | None, new: Reviewer, *, passes: bool) -> tuple[str, ...]:
-    before = {weakening.material(key.public_key) for key in (*old.keys, *old.confirming_keys)} if old else set()
+    before = (
+        {weakening.material(key.public_key) for key in (*old.keys, *old.confirming_keys)}
+        if old
+        else set()
+    )
     added = [
-        f"{key.name} {_fingerprint(key)}" for key in (*new.keys, *new.confirming_keys) if weakening.material(key.public_key) not in before
+        f"{key.name} {_fingerprint(key)}"
+        for key in (*new.keys, *new.confirming_keys)
+        if weakening.material(key.public_key) not in before
     ]
     if not added:
         return ()
-    sentence = _said_of(f"from now on {new.meta.name} signs with" if passes else f"{new.meta.name} would sign with", added)
+    sentence = _said_of(
+        f"from now on {new.meta.name} signs with" if passes else f"{new.meta.name} would sign with",
+        added,
+    )
     return (f"{sentence} (compare with ssh-keygen -l)",)
 
 
-def _glass_announced(old: ProtectedEnvironment | None, new: ProtectedEnvironment, *, passes: bool) -> tuple[str, ...]:
+def _glass_announced(
+    old: ProtectedEnvironment | None, new: ProtectedEnvironment, *, passes: bool
+) -> tuple[str, ...]:
     if new.glass is None or (old is not None and old.glass == new.glass):
         return ()
     announces = "this announces" if passes else "this would announce"
-    return (f"{announces} broken glass: {describe(new.glass)}. If you do not want this, remove spec.glass again",)
+    return (
+        f"{announces} broken glass: {describe(new.glass)}. If you do not want this, remove spec.glass again",
+    )
 
 
 def _fingerprint(key: ReviewerKey) -> str:
@@ -155,7 +210,14 @@ def _said_of(beginning: str, things: Iterable[str]) -> str:
     return f"{beginning} {listed(list(things), _SHOWN)}"
 
 
-def _registration(before: Reviewer | None, after: Reviewer, who: Actor, user: UserInfo, snapshot: Snapshot, now: datetime) -> SettingHold:
+def _registration(
+    before: Reviewer | None,
+    after: Reviewer,
+    who: Actor,
+    user: UserInfo,
+    snapshot: Snapshot,
+    now: datetime,
+) -> SettingHold:
     """What holds back a change to a Reviewer.
 
     Once registration is closed, only people in `default.spec.except` register others without
@@ -173,7 +235,9 @@ def _registration(before: Reviewer | None, after: Reviewer, who: Actor, user: Us
     default, weaker = snapshot.default, (*weaker, *unbarred)
     if default is None:
         return SettingHold(Hold((), ()), weaker, closed_for_good=True)
-    if not isinstance(who, Agent) and any(matches_exactly(subject, user) for subject in default.exceptions):
+    if not isinstance(who, Agent) and any(
+        matches_exactly(subject, user) for subject in default.exceptions
+    ):
         return SettingHold(Hold(freeing.environments, (default,)), weaker)
     signing = signing_for(after, snapshot, confirming=confirming)
     further = tuple(each for each in freeing.environments if each not in signing)

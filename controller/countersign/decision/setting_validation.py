@@ -10,7 +10,16 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, Agent, is_glob, matches, means, names_a_machine, shown
+from countersign.decision.identify import (
+    BUILTIN_CONTROLLERS,
+    SERVICE_ACCOUNT,
+    Agent,
+    is_glob,
+    matches,
+    means,
+    names_a_machine,
+    shown,
+)
 from countersign.decision.lookalike import mistakable, unseen
 from countersign.decision.page import Page, passkey_errors
 from countersign.decision.request import UserInfo
@@ -52,11 +61,19 @@ class Findings:
 NOTHING_FOUND: Final = Findings()
 
 
-def check_identity(new: AgentIdentity, snapshot: Snapshot, *, our_namespace: str, by: UserInfo) -> Findings:
+def check_identity(
+    new: AgentIdentity, snapshot: Snapshot, *, our_namespace: str, by: UserInfo
+) -> Findings:
     """`by` is the requester."""
-    errors = [*_subject_errors(new, snapshot, our_namespace), *_self_errors(new, by), *_unseen_errors(_names_in(new))]
+    errors = [
+        *_subject_errors(new, snapshot, our_namespace),
+        *_self_errors(new, by),
+        *_unseen_errors(_names_in(new)),
+    ]
     if not new.sponsors and not new.sponsor_from_username:
-        errors.append("Name at least one sponsor: the human who runs this agent (spec.sponsors, or sponsorFrom: Username).")
+        errors.append(
+            "Name at least one sponsor: the human who runs this agent (spec.sponsors, or sponsorFrom: Username)."
+        )
     people = snapshot.reviewers.values()
     known = set(snapshot.reviewers).union(*(reviewer.known_as for reviewer in people))
     warnings = [
@@ -64,7 +81,10 @@ def check_identity(new: AgentIdentity, snapshot: Snapshot, *, our_namespace: str
         for sponsor in new.sponsors
         if folded(sponsor) not in known
     ]
-    written = {*snapshot.reviewers, *(username for reviewer in people for username in reviewer.usernames)}
+    written = {
+        *snapshot.reviewers,
+        *(username for reviewer in people for username in reviewer.usernames),
+    }
     warnings.extend(_mistakable_warnings(_names_in(new), sorted(written)))
     warnings.extend(
         f"{shown(subject)} matches other spellings only if they differ in the case of A to Z: compare it with `kubectl auth whoami`."
@@ -97,7 +117,9 @@ def check_reviewer(new: Reviewer, snapshot: Snapshot, now: datetime) -> Findings
     return Findings(tuple(errors), tuple(warnings))
 
 
-def check_environment(new: ProtectedEnvironment, snapshot: Snapshot, *, closed: bool, now: datetime) -> Findings:
+def check_environment(
+    new: ProtectedEnvironment, snapshot: Snapshot, *, closed: bool, now: datetime
+) -> Findings:
     errors: list[str] = []
     warnings: list[str] = []
     people = able_to_sign(new, snapshot, now)
@@ -116,9 +138,15 @@ def check_environment(new: ProtectedEnvironment, snapshot: Snapshot, *, closed: 
         for identity in snapshot.identities.values()
         if any(_overlap(exception, subject) for subject in identity.subjects)
     )
-    errors.extend(_unseen_errors(name for exception in new.exceptions for name in _names_of(exception)))
+    errors.extend(
+        _unseen_errors(name for exception in new.exceptions for name in _names_of(exception))
+    )
     errors.extend(_selector_errors(new.selector))
-    if new.meta.name == DEFAULT_ENVIRONMENT and snapshot.default is None and new.registration is not Registration.CLOSED:
+    if (
+        new.meta.name == DEFAULT_ENVIRONMENT
+        and snapshot.default is None
+        and new.registration is not Registration.CLOSED
+    ):
         errors.extend(_reopening_errors(snapshot))
     errors.extend(
         f"spec.resources names {kind}, which is guarded already. Leave it out."
@@ -132,7 +160,9 @@ def check_environment(new: ProtectedEnvironment, snapshot: Snapshot, *, closed: 
     return Findings(tuple(errors), tuple(warnings))
 
 
-def able_to_sign(environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime) -> tuple[str, ...]:
+def able_to_sign(
+    environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime
+) -> tuple[str, ...]:
     """The people who could sign for an environment, for any requester.
 
     A person with several Reviewers counts once, by the first.
@@ -140,7 +170,9 @@ def able_to_sign(environment: ProtectedEnvironment, snapshot: Snapshot, now: dat
     able: list[str] = []
     known_as: set[str] = set()
     for name, reviewer in sorted(snapshot.reviewers.items()):
-        is_able = _is_in_team(reviewer, environment) and any(_is_usable(key, environment, now) for key in _keys(reviewer.keys))
+        is_able = _is_in_team(reviewer, environment) and any(
+            _is_usable(key, environment, now) for key in _keys(reviewer.keys)
+        )
         if is_able and known_as.isdisjoint(reviewer.known_as):
             able.append(name)
             known_as |= reviewer.known_as
@@ -149,11 +181,19 @@ def able_to_sign(environment: ProtectedEnvironment, snapshot: Snapshot, now: dat
 
 def _names_in(identity: AgentIdentity) -> tuple[str, ...]:
     """All names in an identity's subjects."""
-    return tuple(name for subject in identity.subjects for name in _names_of(subject)) + identity.sponsors
+    return (
+        tuple(name for subject in identity.subjects for name in _names_of(subject))
+        + identity.sponsors
+    )
 
 
 def _names_of(subject: Subject) -> tuple[str, ...]:
-    return (subject.name, *subject.groups, *subject.extra, *(value for values in subject.extra.values() for value in values))
+    return (
+        subject.name,
+        *subject.groups,
+        *subject.extra,
+        *(value for values in subject.extra.values() for value in values),
+    )
 
 
 def _unseen_errors(names: Iterable[str]) -> Iterator[str]:
@@ -177,9 +217,13 @@ def _keys(keys: Iterable[ReviewerKey]) -> Iterator[tuple[PublicKey, datetime | N
             continue
 
 
-def _is_usable(key: tuple[PublicKey, datetime | None], environment: ProtectedEnvironment, now: datetime) -> bool:
+def _is_usable(
+    key: tuple[PublicKey, datetime | None], environment: ProtectedEnvironment, now: datetime
+) -> bool:
     public, not_after = key
-    return (not_after is None or now < not_after) and (public.hardware or not environment.approvals.hardware_keys_only)
+    return (not_after is None or now < not_after) and (
+        public.hardware or not environment.approvals.hardware_keys_only
+    )
 
 
 def _is_in_team(reviewer: Reviewer, environment: ProtectedEnvironment) -> bool:
@@ -187,12 +231,18 @@ def _is_in_team(reviewer: Reviewer, environment: ProtectedEnvironment) -> bool:
     return not teams or any(team in teams for team in reviewer.teams)
 
 
-def _subject_errors(identity: AgentIdentity, snapshot: Snapshot, our_namespace: str) -> Iterator[str]:
+def _subject_errors(
+    identity: AgentIdentity, snapshot: Snapshot, our_namespace: str
+) -> Iterator[str]:
     if not identity.subjects:
         yield "Name at least one subject."
     for subject in identity.subjects:
         named = shown(subject)
-        if subject.kind is SubjectKind.SERVICE_ACCOUNT and "*" in subject.name and subject.name != "*":
+        if (
+            subject.kind is SubjectKind.SERVICE_ACCOUNT
+            and "*" in subject.name
+            and subject.name != "*"
+        ):
             yield f'{named}: write the exact name of a ServiceAccount, or "*" for all accounts in its namespace.'
         if _locks_out(subject):
             yield f"{named} would turn the cluster's own identities into agents. Name the agent's own account, user or group."
@@ -215,7 +265,9 @@ def _self_errors(identity: AgentIdentity, by: UserInfo) -> Iterator[str]:
 def _nobody_left(identity: AgentIdentity, snapshot: Snapshot) -> str:
     able = [reviewer for reviewer in snapshot.reviewers.values() if reviewer.keys]
     sponsors = set(map(folded, identity.sponsors))
-    if not able or any(not {reviewer.meta.name, *reviewer.known_as} & sponsors for reviewer in able):
+    if not able or any(
+        not {reviewer.meta.name, *reviewer.known_as} & sponsors for reviewer in able
+    ):
         return ""
     return f"Everybody who can sign is a sponsor of {identity.meta.name}, so nobody can approve its requests. Register another Reviewer."
 
@@ -227,16 +279,25 @@ def _locks_out(subject: Subject) -> bool:
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
             username = f"{SERVICE_ACCOUNT}{subject.namespace}:{subject.name}"
-            return username in BUILTIN_CONTROLLERS or (subject.namespace == _KUBE_SYSTEM and subject.name == "*")
+            return username in BUILTIN_CONTROLLERS or (
+                subject.namespace == _KUBE_SYSTEM and subject.name == "*"
+            )
         case SubjectKind.GROUP:
             namespace = subject.name.removeprefix(_ACCOUNTS_OF)
-            whole_namespace = subject.name.startswith(_ACCOUNTS_OF) and namespace not in ("", _KUBE_SYSTEM)
+            whole_namespace = subject.name.startswith(_ACCOUNTS_OF) and namespace not in (
+                "",
+                _KUBE_SYSTEM,
+            )
             return subject.name.startswith("system:") and not whole_namespace
         case SubjectKind.USER:
             prefix = folded(subject.name.partition("*")[0].partition("?")[0])
             if prefix.startswith("system:"):
                 return True
-            return is_glob(subject.name) and "system:".startswith(prefix) and not _has_own_mark(subject)
+            return (
+                is_glob(subject.name)
+                and "system:".startswith(prefix)
+                and not _has_own_mark(subject)
+            )
 
 
 def _has_own_mark(subject: Subject) -> bool:
@@ -245,7 +306,8 @@ def _has_own_mark(subject: Subject) -> bool:
     `system:` groups and the extra values of the API server do not count.
     """
     return any(not group.startswith("system:") for group in subject.groups) or any(
-        not key.startswith(_SERVER_EXTRA) or not any(is_glob(value) for value in values) for key, values in subject.extra.items()
+        not key.startswith(_SERVER_EXTRA) or not any(is_glob(value) for value in values)
+        for key, values in subject.extra.items()
     )
 
 
@@ -263,11 +325,18 @@ def _same_as_a_person(subject: Subject, snapshot: Snapshot) -> str:
     if subject.kind is not SubjectKind.USER or _has_own_mark(subject):
         return ""
     return next(
-        (name for name, reviewer in snapshot.reviewers.items() if any(means(subject.name, username) for username in reviewer.usernames)), ""
+        (
+            name
+            for name, reviewer in snapshot.reviewers.items()
+            if any(means(subject.name, username) for username in reviewer.usernames)
+        ),
+        "",
     )
 
 
-def _username_errors(new: Reviewer, others: Iterable[Reviewer], snapshot: Snapshot) -> Iterator[str]:
+def _username_errors(
+    new: Reviewer, others: Iterable[Reviewer], snapshot: Snapshot
+) -> Iterator[str]:
     taken = {username: other.meta.name for other in others for username in other.known_as}
     for username in new.usernames:
         if owner := taken.get(folded(username)):
@@ -280,8 +349,14 @@ def _username_errors(new: Reviewer, others: Iterable[Reviewer], snapshot: Snapsh
             yield f"The username {username!r} belongs to an agent ({', '.join(agent.identities)}). Agents may not sign."
 
 
-def _key_errors(new: Reviewer, others: Iterable[Reviewer], page: Page | None, now: datetime) -> Iterator[str]:
-    registered = {public.blob: other.meta.name for other in others for public, _ in _keys((*other.keys, *other.confirming_keys))}
+def _key_errors(
+    new: Reviewer, others: Iterable[Reviewer], page: Page | None, now: datetime
+) -> Iterator[str]:
+    registered = {
+        public.blob: other.meta.name
+        for other in others
+        for public, _ in _keys((*other.keys, *other.confirming_keys))
+    }
     seen: dict[bytes, str] = {}
     names: set[str] = set()
     for key in new.keys:
@@ -301,12 +376,18 @@ def _key_errors(new: Reviewer, others: Iterable[Reviewer], page: Page | None, no
         seen[public.blob] = key.name
 
 
-def _confirming_key_errors(new: Reviewer, others: Iterable[Reviewer], page: Page | None, now: datetime) -> Iterator[str]:
+def _confirming_key_errors(
+    new: Reviewer, others: Iterable[Reviewer], page: Page | None, now: datetime
+) -> Iterator[str]:
     """An agent with this person's login must not be able to use the key.
 
     The person may also sign with it.
     """
-    registered = {public.blob: other.meta.name for other in others for public, _ in _keys((*other.keys, *other.confirming_keys))}
+    registered = {
+        public.blob: other.meta.name
+        for other in others
+        for public, _ in _keys((*other.keys, *other.confirming_keys))
+    }
     for key in new.confirming_keys:
         try:
             public = parse_public_key(key.public_key)
@@ -324,7 +405,10 @@ def _confirming_key_errors(new: Reviewer, others: Iterable[Reviewer], page: Page
 
 
 def _selector_errors(selector: Selector) -> Iterator[str]:
-    for key in [*selector.match_labels, *(requirement.key for requirement in selector.match_expressions)]:
+    for key in [
+        *selector.match_labels,
+        *(requirement.key for requirement in selector.match_expressions),
+    ]:
         if key.partition("/")[0] == GROUP:
             yield f"The selector uses {key!r}, a label that Countersign writes itself. Select by a label of your own."
 
@@ -341,7 +425,9 @@ def _overlap(exception: Subject, subject: Subject) -> bool:
         return False
     match exception.kind:
         case SubjectKind.SERVICE_ACCOUNT:
-            return exception.namespace == subject.namespace and (exception.name == subject.name or "*" in (exception.name, subject.name))
+            return exception.namespace == subject.namespace and (
+                exception.name == subject.name or "*" in (exception.name, subject.name)
+            )
         case SubjectKind.GROUP:
             return exception.name == subject.name
         case SubjectKind.USER:

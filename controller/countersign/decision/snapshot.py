@@ -45,7 +45,9 @@ class Snapshot:
     covering: Covering = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "directory", Directory(self.identities.values(), self.reviewers.values()))
+        object.__setattr__(
+            self, "directory", Directory(self.identities.values(), self.reviewers.values())
+        )
         object.__setattr__(self, "covering", Covering(self.environments.values()))
 
     @property

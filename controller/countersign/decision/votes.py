@@ -95,7 +95,8 @@ def check_request(request: ChangeRequest, snapshot: Snapshot) -> bytes:
     """The statement, rebuilt: the bytes to verify signatures over. Raises ApprovalRefused."""
     if request.cluster.uid != snapshot.cluster.uid:
         raise ApprovalRefused(
-            Fault.OTHER_CLUSTER, f"The change request {request.meta.name} is about another cluster ({request.cluster.uid})."
+            Fault.OTHER_CLUSTER,
+            f"The change request {request.meta.name} is about another cluster ({request.cluster.uid}).",
         )
     rebuilt = render(request)
     if request.statement not in (None, rebuilt):
@@ -113,7 +114,8 @@ def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> 
     match snapshot.directory.identify(creator):
         case Agent():
             raise ApprovalRefused(
-                Fault.AGENT, "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval."
+                Fault.AGENT,
+                "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
             )
         case Machine() if is_page(creator, snapshot):
             return
@@ -123,10 +125,22 @@ def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> 
                 f"{creator.username} is not a person. The reviewer has to create the Approval, with the reviewer's own login.",
             )
         case Human(username=username, reviewer=""):
-            known = next((name for name, each in snapshot.reviewers.items() if folded(username) in each.known_as), "")
-            where = f"in the Reviewer {known}, which has it with other upper and lower case letters" if known else "in a Reviewer"
+            known = next(
+                (
+                    name
+                    for name, each in snapshot.reviewers.items()
+                    if folded(username) in each.known_as
+                ),
+                "",
+            )
+            where = (
+                f"in the Reviewer {known}, which has it with other upper and lower case letters"
+                if known
+                else "in a Reviewer"
+            )
             raise ApprovalRefused(
-                Fault.STRANGER, f"{username} is not a username of any Reviewer. Ask your platform team to register it {where}."
+                Fault.STRANGER,
+                f"{username} is not a username of any Reviewer. Ask your platform team to register it {where}.",
             )
         case Human(reviewer=reviewer) if reviewer != approval.reviewer:
             raise ApprovalRefused(
@@ -141,7 +155,13 @@ def is_page(creator: UserInfo, snapshot: Snapshot) -> bool:
     return snapshot.page is not None and creator.username == snapshot.page.username
 
 
-def check_bearer(name: str, reviewer: Reviewer | None, request: ChangeRequest, snapshot: Snapshot, barred_people: frozenset[str]) -> None:
+def check_bearer(
+    name: str,
+    reviewer: Reviewer | None,
+    request: ChangeRequest,
+    snapshot: Snapshot,
+    barred_people: frozenset[str],
+) -> None:
     """Two people, not two usernames (invariant 3).
 
     `barred_people`: folded usernames, and names of Reviewers.
@@ -149,19 +169,30 @@ def check_bearer(name: str, reviewer: Reviewer | None, request: ChangeRequest, s
     if reviewer is None:
         raise ApprovalRefused(Fault.NO_REVIEWER, f"There is no Reviewer {name!r}.")
     if folded(request.requester.username) in reviewer.known_as:
-        raise ApprovalRefused(Fault.REQUESTER, f"{name} asked for this change; a second person has to sign.")
+        raise ApprovalRefused(
+            Fault.REQUESTER, f"{name} asked for this change; a second person has to sign."
+        )
     if name in barred_people or reviewer.known_as & barred_people:
         raise ApprovalRefused(
-            Fault.SPONSOR, f"{name} is a sponsor of the agent that asked ({request.requester.username}); a second person has to sign."
+            Fault.SPONSOR,
+            f"{name} is a sponsor of the agent that asked ({request.requester.username}); a second person has to sign.",
         )
     for username in reviewer.usernames:
         if isinstance(snapshot.directory.named(username), Agent):
-            raise ApprovalRefused(Fault.AGENT, f"{name} has the username {username}, which belongs to an agent. Agents may not sign.")
+            raise ApprovalRefused(
+                Fault.AGENT,
+                f"{name} has the username {username}, which belongs to an agent. Agents may not sign.",
+            )
         if names_a_machine(username) or names_a_machine(folded(username)):
-            raise ApprovalRefused(Fault.SERVICE_ACCOUNT, f"{name} has the username {username}, which does not belong to a person.")
+            raise ApprovalRefused(
+                Fault.SERVICE_ACCOUNT,
+                f"{name} has the username {username}, which does not belong to a person.",
+            )
 
 
-def prove(approval: Approval, reviewer: Reviewer, statement: bytes, now: datetime, page: Page | None) -> tuple[ReviewerKey, PublicKey]:
+def prove(
+    approval: Approval, reviewer: Reviewer, statement: bytes, now: datetime, page: Page | None
+) -> tuple[ReviewerKey, PublicKey]:
     """The registered key that signed, verified over the statement as `check_request` rebuilt it.
 
     Raises ApprovalRefused.
@@ -171,13 +202,19 @@ def prove(approval: Approval, reviewer: Reviewer, statement: bytes, now: datetim
     except SignatureRefused as refusal:
         raise ApprovalRefused(Fault.SIGNATURE, str(refusal), signature=refusal.reason) from refusal
     confirms = approval.verdict is ReviewerVerdict.CONFIRM
-    key, public = _registered(signature.key, reviewer, reviewer.confirming_keys if confirms else reviewer.keys)
+    key, public = _registered(
+        signature.key, reviewer, reviewer.confirming_keys if confirms else reviewer.keys
+    )
     if key.not_after is not None and now >= key.not_after:
         raise ApprovalRefused(
-            Fault.EXPIRED_KEY, f"The key {key.name} of {reviewer.meta.name} expired at {timestamp(key.not_after)}; register a new one."
+            Fault.EXPIRED_KEY,
+            f"The key {key.name} of {reviewer.meta.name} expired at {timestamp(key.not_after)}; register a new one.",
         )
     if fault := site_fault(public, page):
-        raise ApprovalRefused(Fault.FOREIGN_PASSKEY, f"The key {key.name} of {reviewer.meta.name} does not count: {fault}")
+        raise ApprovalRefused(
+            Fault.FOREIGN_PASSKEY,
+            f"The key {key.name} of {reviewer.meta.name} does not count: {fault}",
+        )
     if signature.namespace in (APPROVE_LIST, REJECT_LIST, CONFIRM_LIST) and not approval.statements:
         raise ApprovalRefused(
             Fault.SIGNATURE,
@@ -216,7 +253,9 @@ def _signed_text(approval: Approval, statement: bytes) -> tuple[bytes, str]:
     return together.encode("ascii"), namespace
 
 
-def _registered(signed_by: PublicKey, reviewer: Reviewer, keys: Iterable[ReviewerKey]) -> tuple[ReviewerKey, PublicKey]:
+def _registered(
+    signed_by: PublicKey, reviewer: Reviewer, keys: Iterable[ReviewerKey]
+) -> tuple[ReviewerKey, PublicKey]:
     for key in keys:
         public = readable(key.public_key)
         if public is not None and public.blob == signed_by.blob:
@@ -258,4 +297,6 @@ def borrows_unregistered_login(requester: Requester, snapshot: Snapshot) -> bool
     The account may be a signer's, as if that human asked.
     """
     name = requester.username
-    return name in requester.sponsors and not any(name in reviewer.usernames for reviewer in snapshot.reviewers.values())
+    return name in requester.sponsors and not any(
+        name in reviewer.usernames for reviewer in snapshot.reviewers.values()
+    )

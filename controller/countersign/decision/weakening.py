@@ -26,38 +26,70 @@ _NAMED: Final = 5  # namespaces in one phrase
 _NO_KEY: Final = object()
 
 
-def of_environment(old: ProtectedEnvironment, new: ProtectedEnvironment, taken_over: Collection[str] = ()) -> tuple[str, ...]:
+def of_environment(
+    old: ProtectedEnvironment, new: ProtectedEnvironment, taken_over: Collection[str] = ()
+) -> tuple[str, ...]:
     """What the change would weaken, one phrase each.
 
     `taken_over`: namespaces that it may exclude.
     """
     excluded = [name for name in new.exclude if name not in old.exclude and name not in taken_over]
-    freed = [str(was) for was in old.signed_accounts if not any(each.holds_like(was) for each in new.cloud_accounts)]
+    freed = [
+        str(was)
+        for was in old.signed_accounts
+        if not any(each.holds_like(was) for each in new.cloud_accounts)
+    ]
     rules = (
         ("fewer namespaces may match its selector", not widens(old.selector, new.selector)),
-        (f"it no longer covers {listed(excluded, _NAMED)}, unless another environment does", bool(excluded)),
-        ("it protects from fewer requesters", new.protect_from.strictness < old.protect_from.strictness),
+        (
+            f"it no longer covers {listed(excluded, _NAMED)}, unless another environment does",
+            bool(excluded),
+        ),
+        (
+            "it protects from fewer requesters",
+            new.protect_from.strictness < old.protect_from.strictness,
+        ),
         ("more identities are excepted", not all_covered(new.exceptions, by=old.exceptions)),
         ("only data is protected", new.protect is Protect.DATA and old.protect is not Protect.DATA),
-        ("own work lasts longer", new.own_work is not None and (old.own_work is None or new.own_work > old.own_work)),
-        ("claims can be own work", new.own_work is not None and old.protect is Protect.DATA and new.protect is not Protect.DATA),
+        (
+            "own work lasts longer",
+            new.own_work is not None and (old.own_work is None or new.own_work > old.own_work),
+        ),
+        (
+            "claims can be own work",
+            new.own_work is not None
+            and old.protect is Protect.DATA
+            and new.protect is not Protect.DATA,
+        ),
         ("it only audits", old.mode is Mode.ENFORCE and new.mode is Mode.AUDIT),
         ("fewer signatures are required", new.approvals.required < old.approvals.required),
         ("more people may sign", _more_teams(old.approvals.teams, new.approvals.teams)),
-        ("software keys may sign", old.approvals.hardware_keys_only and not new.approvals.hardware_keys_only),
+        (
+            "software keys may sign",
+            old.approvals.hardware_keys_only and not new.approvals.hardware_keys_only,
+        ),
         ("an approval may be used for longer", new.approvals.use_within > old.approvals.use_within),
         ("what people sign away is kept for a shorter time", new.keep_deleted < old.keep_deleted),
-        ("people confirm their own changes, in place of signatures", new.people_confirm and not old.people_confirm),
+        (
+            "people confirm their own changes, in place of signatures",
+            new.people_confirm and not old.people_confirm,
+        ),
         ("fewer kinds are guarded", _adds(new.resources, old.resources)),
         (f"the cloud account {listed(freed, _NAMED)} is removed, or has other terms", bool(freed)),
-        ("registration opens again", old.registration is Registration.CLOSED and new.registration is not Registration.CLOSED),
+        (
+            "registration opens again",
+            old.registration is Registration.CLOSED and new.registration is not Registration.CLOSED,
+        ),
         (LIFTS, lifts_lockdown(old, new)),
     )
     return tuple(phrase for phrase, weaker in rules if weaker)
 
 
 def taken_over(
-    old: ProtectedEnvironment, new: ProtectedEnvironment, environments: Iterable[ProtectedEnvironment], namespaces: Mapping[str, Namespace]
+    old: ProtectedEnvironment,
+    new: ProtectedEnvironment,
+    environments: Iterable[ProtectedEnvironment],
+    namespaces: Mapping[str, Namespace],
 ) -> frozenset[str]:
     """The namespaces that `new` excludes, and that another environment protects at least as well as
     `old` did.
@@ -68,16 +100,27 @@ def taken_over(
 
     def as_strict(other: ProtectedEnvironment) -> bool:
         same = replace(
-            other, selector=old.selector, exclude=old.exclude, registration=old.registration, lockdown_lifted=old.lockdown_lifted
+            other,
+            selector=old.selector,
+            exclude=old.exclude,
+            registration=old.registration,
+            lockdown_lifted=old.lockdown_lifted,
         )
         return other.meta.name != old.meta.name and not of_environment(old, same)
 
-    excluded = [namespaces[name] for name in new.exclude if name not in old.exclude and name in namespaces]
+    excluded = [
+        namespaces[name] for name in new.exclude if name not in old.exclude and name in namespaces
+    ]
     others = tuple(filter(as_strict, environments)) if excluded else ()
     # Every namespace has this label, but our view shows it only some time after the first
     # environment that selects by it.
-    labels = {each.meta.name: {**each.labels, "kubernetes.io/metadata.name": each.meta.name} for each in excluded}
-    return frozenset(name for name in labels if any(other.covers(name, labels[name]) for other in others))
+    labels = {
+        each.meta.name: {**each.labels, "kubernetes.io/metadata.name": each.meta.name}
+        for each in excluded
+    }
+    return frozenset(
+        name for name in labels if any(other.covers(name, labels[name]) for other in others)
+    )
 
 
 def lifts_lockdown(old: ProtectedEnvironment, new: ProtectedEnvironment) -> bool:
@@ -88,7 +131,11 @@ def lifts_lockdown(old: ProtectedEnvironment, new: ProtectedEnvironment) -> bool
 def of_identity(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
     rules = (
         ("fewer subjects are recognised", not all_covered(old.subjects, by=new.subjects)),
-        ("its sponsors change", set(old.sponsors) != set(new.sponsors) or old.sponsor_from_username != new.sponsor_from_username),
+        (
+            "its sponsors change",
+            set(old.sponsors) != set(new.sponsors)
+            or old.sponsor_from_username != new.sponsor_from_username,
+        ),
     )
     return tuple(phrase for phrase, weaker in rules if weaker)
 
@@ -121,12 +168,15 @@ def adds_confirming_keys(old: Reviewer | None, new: Reviewer) -> bool:
     What a new username asks for, the old keys would confirm.
     """
     before = {material(key.public_key): key.not_after for key in old.confirming_keys} if old else {}
-    return any(before.get(material(key.public_key), _NO_KEY) != key.not_after for key in new.confirming_keys) or (
-        bool(new.confirming_keys) and old is not None and _adds(old.usernames, new.usernames)
-    )
+    return any(
+        before.get(material(key.public_key), _NO_KEY) != key.not_after
+        for key in new.confirming_keys
+    ) or (bool(new.confirming_keys) and old is not None and _adds(old.usernames, new.usernames))
 
 
-def frees_a_sponsor(old: Reviewer | None, new: Reviewer, identities: Iterable[AgentIdentity]) -> tuple[str, ...]:
+def frees_a_sponsor(
+    old: Reviewer | None, new: Reviewer, identities: Iterable[AgentIdentity]
+) -> tuple[str, ...]:
     """Whether a person drops a username that an identity names as sponsor.
 
     Afterwards they could sign for that agent.
@@ -138,13 +188,20 @@ def frees_a_sponsor(old: Reviewer | None, new: Reviewer, identities: Iterable[Ag
         f"a sponsor of {identity.meta.name} is no longer known by that name"
         for identity in identities
         if (gone & (sponsors := set(map(folded, identity.sponsors))) and not kept & sponsors)
-        or (identity.sponsor_from_username and any(_may_match(subject, username) for subject in identity.subjects for username in gone))
+        or (
+            identity.sponsor_from_username
+            and any(
+                _may_match(subject, username) for subject in identity.subjects for username in gone
+            )
+        )
     )
 
 
 def _may_match(subject: Subject, username: str) -> bool:
     """Whether somebody of this username may be one of the agents."""
-    return subject.kind is SubjectKind.GROUP or (subject.kind is SubjectKind.USER and means(subject.name, username))
+    return subject.kind is SubjectKind.GROUP or (
+        subject.kind is SubjectKind.USER and means(subject.name, username)
+    )
 
 
 def all_covered(subjects: Iterable[Subject], *, by: Iterable[Subject]) -> bool:
@@ -159,7 +216,9 @@ def covers(wide: Subject, narrow: Subject) -> bool:
         wide.kind is narrow.kind
         and _name_covers(wide, narrow)
         and set(wide.groups) <= set(narrow.groups)
-        and all(_values_covered(globs, narrow.extra.get(key, ())) for key, globs in wide.extra.items())
+        and all(
+            _values_covered(globs, narrow.extra.get(key, ())) for key, globs in wide.extra.items()
+        )
     )
 
 
@@ -179,7 +238,9 @@ def _values_covered(wide: Iterable[str], narrow: Iterable[str]) -> bool:
     Without narrow globs, any value may come, or none.
     """
     globs, values = tuple(wide), tuple(narrow)
-    return bool(values) and all(any(_glob_covers(each, value) for each in globs) for value in values)
+    return bool(values) and all(
+        any(_glob_covers(each, value) for each in globs) for value in values
+    )
 
 
 def _glob_covers(wide: str, narrow: str) -> bool:
@@ -204,7 +265,10 @@ def widens(old: Selector, new: Selector) -> bool:
 
 
 def _terms(selector: Selector) -> tuple[Requirement, ...]:
-    return (*(Requirement(key, "In", (value,)) for key, value in selector.match_labels.items()), *selector.match_expressions)
+    return (
+        *(Requirement(key, "In", (value,)) for key, value in selector.match_labels.items()),
+        *selector.match_expressions,
+    )
 
 
 def _follows(term: Requirement, known: Requirement) -> bool:

@@ -35,11 +35,16 @@ from countersign.resources.types import AgentIdentity, Mode, ProtectedEnvironmen
 from countersign.resources.usernames import folded
 
 NAME: Final = "countersign-agent-tokens"
-_ACCOUNT: Final = Asker("variables.account.username", "variables.account.groups", "variables.account.extra")
+_ACCOUNT: Final = Asker(
+    "variables.account.username", "variables.account.groups", "variables.account.extra"
+)
 # A reviewer is the same person in upper and lower case (resources/usernames.py).
 _WHO: Final = f"{USERNAME}.lowerAscii()"
 _AROUND: Final = 10  # characters around one entry of a table
-_CREDENTIALS: Final = (Rule("", ["serviceaccounts/token"], ["CREATE"]), Rule("", ["secrets"], ["CREATE", "UPDATE"]))
+_CREDENTIALS: Final = (
+    Rule("", ["serviceaccounts/token"], ["CREATE"]),
+    Rule("", ["secrets"], ["CREATE", "UPDATE"]),
+)
 
 # Kubernetes puts a token into each Secret of this type. The annotation names the token's account.
 _SECRETS_ACCOUNT_NAME: Final = (
@@ -49,37 +54,60 @@ _SECRETS_ACCOUNT_NAME: Final = (
 
 
 def agent_token_policies(
-    site: Site, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
+    site: Site,
+    identities: Sequence[AgentIdentity],
+    environments: Sequence[ProtectedEnvironment],
+    reviewers: Sequence[Reviewer],
 ) -> list[Guard]:
     with_accounts = [identity for identity in identities if agent_accounts([identity])]
     if not with_accounts or not reviewers:
         return []
-    usernames = literals(sorted({lower(username) for reviewer in reviewers for username in reviewer.usernames}))
+    usernames = literals(
+        sorted({lower(username) for reviewer in reviewers for username in reviewer.usernames})
+    )
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
             **constraints(*_CREDENTIALS),
-            "namespaceSelector": in_namespaces({namespace for namespace, _ in agent_accounts(identities)}),
+            "namespaceSelector": in_namespaces(
+                {namespace for namespace, _ in agent_accounts(identities)}
+            ),
         },
         "matchConditions": [
-            condition("a-reviewer", every(is_human(), f"{_WHO} in {usernames}" if len(usernames) < SHARD_LETTERS else TRUE))
+            condition(
+                "a-reviewer",
+                every(
+                    is_human(), f"{_WHO} in {usernames}" if len(usernames) < SHARD_LETTERS else TRUE
+                ),
+            )
         ],
         "variables": [
-            variable("name", f'{resource_in(["secrets"])} ? ({_SECRETS_ACCOUNT_NAME}) : request.?name.orValue("")'),
+            variable(
+                "name",
+                f'{resource_in(["secrets"])} ? ({_SECRETS_ACCOUNT_NAME}) : request.?name.orValue("")',
+            ),
             variable("account", _account("request.namespace", "variables.name")),
             *identities_of("agents", deal(with_accounts, _ACCOUNT).shards),
             *_sponsored(with_accounts, reviewers),
         ],
         "validations": [
             refusal(
-                some('variables.name == ""', "variables.agents.size() == 0", "variables.agents.exists(name, name in variables.sponsored)"),
+                some(
+                    'variables.name == ""',
+                    "variables.agents.size() == 0",
+                    "variables.agents.exists(name, name in variables.sponsored)",
+                ),
                 "Reviewers may not get tokens of agents that other people run, since they could then sign for their own requests: ask a sponsor of this "
                 "agent to start it, or start your own agent.",
             )
         ],
     }
     made = policy(site, NAME, spec)
-    return made if any(environment.mode is Mode.ENFORCE for environment in environments) else in_trial(made)
+    return (
+        made
+        if any(environment.mode is Mode.ENFORCE for environment in environments)
+        else in_trial(made)
+    )
 
 
 def _account(namespace: str, name: str) -> str:
@@ -95,7 +123,11 @@ def _sponsored(identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer
     tables: list[dict[str, list[str]]] = [{}]
     letters = 0
     for username, identity in _sponsorships(identities, reviewers):
-        more = len(literal(identity)) + _AROUND + (0 if username in tables[-1] else len(literal(username)))
+        more = (
+            len(literal(identity))
+            + _AROUND
+            + (0 if username in tables[-1] else len(literal(username)))
+        )
         if letters + more > SHARD_LETTERS:
             if len(tables) == MAX_SHARDS:
                 break
@@ -104,16 +136,30 @@ def _sponsored(identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer
         tables[-1].setdefault(username, []).append(identity)
         letters += more
     parts = [variable(f"sponsored{index}", table(by)) for index, by in enumerate(tables) if by]
-    return [*parts, variable("sponsored", " + ".join(looked_up(f"variables.{part['name']}", _WHO) for part in parts) or "[]")]
+    return [
+        *parts,
+        variable(
+            "sponsored",
+            " + ".join(looked_up(f"variables.{part['name']}", _WHO) for part in parts) or "[]",
+        ),
+    ]
 
 
-def _sponsorships(identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]) -> Iterator[tuple[str, str]]:
+def _sponsorships(
+    identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
+) -> Iterator[tuple[str, str]]:
     """Pairs of a reviewer's username and an identity that this person sponsors."""
     sponsored: dict[str, list[str]] = {}
     for identity in identities:
         for sponsor in identity.sponsors:
             sponsored.setdefault(folded(sponsor), []).append(identity.meta.name)
     for reviewer in sorted(reviewers, key=lambda reviewer: reviewer.meta.name):
-        mine = sorted({name for known_as in (reviewer.meta.name, *reviewer.known_as) for name in sponsored.get(known_as, ())})
+        mine = sorted(
+            {
+                name
+                for known_as in (reviewer.meta.name, *reviewer.known_as)
+                for name in sponsored.get(known_as, ())
+            }
+        )
         for username in sorted({lower(username) for username in reviewer.usernames}):
             yield from ((username, name) for name in mine)

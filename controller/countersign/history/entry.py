@@ -78,7 +78,9 @@ class Place(NamedTuple):  # dataclasses would take the plugin 20 ms to load
     def collection(self) -> str:
         root = ("apis", self.group) if self.group else ("api",)
         within = ("namespaces", self.namespace) if self.namespace else ()
-        return "".join(f"/{quote(step, safe='')}" for step in (*root, self.version, *within, self.resource))
+        return "".join(
+            f"/{quote(step, safe='')}" for step in (*root, self.version, *within, self.resource)
+        )
 
     @property
     def path(self) -> str:
@@ -112,7 +114,9 @@ class Entry(NamedTuple):
     @property
     def by(self) -> str:
         """The agent, or somebody else's username; "" for the cluster's controllers."""
-        return self.agents[0] if self.agents else "" if self.username in CONTROLLERS else self.username
+        return (
+            self.agents[0] if self.agents else "" if self.username in CONTROLLERS else self.username
+        )
 
     def head(self) -> Json:
         return {
@@ -130,7 +134,11 @@ class Entry(NamedTuple):
         }
 
     def metadata(self) -> Json:
-        labels = {LABEL_HISTORY: FORMAT, LABEL_NAMESPACE: self.place.home, LABEL_SECOND: str(int(self.at.timestamp()))}
+        labels = {
+            LABEL_HISTORY: FORMAT,
+            LABEL_NAMESPACE: self.place.home,
+            LABEL_SECOND: str(int(self.at.timestamp())),
+        }
         return {"name": self.name, "labels": labels, "annotations": {HEAD: canonical(self.head())}}
 
 
@@ -175,7 +183,9 @@ def pack(body: object) -> bytes:
 def unpack(written: str) -> JsonObject | None:
     """The body in a ConfigMap or Secret; None if it is damaged."""
     try:
-        body = parse(zlib.decompressobj(_GZIP).decompress(base64.b64decode(written), _MOST_UNPACKED))
+        body = parse(
+            zlib.decompressobj(_GZIP).decompress(base64.b64decode(written), _MOST_UNPACKED)
+        )
     except (ValueError, zlib.error):
         return None
     return body if isinstance(body, dict) else None

@@ -26,7 +26,11 @@ def is_our_mark(key: str) -> bool:
 
 def substance(document: JsonObject) -> Json:
     """An object without its metadata and status."""
-    return {key: value for key, value in document.items() if key not in ("apiVersion", "kind", "metadata", "status")}
+    return {
+        key: value
+        for key, value in document.items()
+        if key not in ("apiVersion", "kind", "metadata", "status")
+    }
 
 
 def digest(value: object) -> str:
@@ -41,33 +45,60 @@ def changed(old: JsonObject, new: JsonObject, *, secret: bool = False) -> list[J
     for path, before, after in _differences((), _written(old), _written(new)):
         field: Json = {"path": list(path)} | ({} if before is _ABSENT else {"old": before})
         if after is not _ABSENT:
-            field |= {"became": digest(after)} | ({} if secret or len(canonical(after)) > _SHOWN else {"new": after})
+            field |= {"became": digest(after)} | (
+                {} if secret or len(canonical(after)) > _SHOWN else {"new": after}
+            )
         found.append(field)
     return found
 
 
 def _written(document: JsonObject) -> Json:
     """What clients write."""
-    metadata = {key: value for key, value in mapping(document, "metadata").items() if key in ("ownerReferences", "finalizers")}
+    metadata = {
+        key: value
+        for key, value in mapping(document, "metadata").items()
+        if key in ("ownerReferences", "finalizers")
+    }
     for member in ("labels", "annotations"):
-        metadata[member] = {key: value for key, value in strings(document, "metadata", member).items() if not is_our_mark(key)}
+        metadata[member] = {
+            key: value
+            for key, value in strings(document, "metadata", member).items()
+            if not is_our_mark(key)
+        }
     return {**substance(document), "metadata": metadata}
 
 
-def _differences(path: tuple[object, ...], old: Any, new: Any) -> Iterator[tuple[tuple[object, ...], Any, Any]]:
+def _differences(
+    path: tuple[object, ...], old: Any, new: Any
+) -> Iterator[tuple[tuple[object, ...], Any, Any]]:
     if old == new:
         return
-    if path and path[-1] in _MAPS and all(each is _ABSENT or isinstance(each, Mapping) for each in (old, new)):
+    if (
+        path
+        and path[-1] in _MAPS
+        and all(each is _ABSENT or isinstance(each, Mapping) for each in (old, new))
+    ):
         old, new = mapping(old), mapping(new)
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key in {**old, **new}:
             yield from _differences((*path, key), old.get(key, _ABSENT), new.get(key, _ABSENT))
         return
     before, after = _by_name(old), _by_name(new)
-    if before and after and [name for name in before if name in after] == [name for name in after if name in before]:
+    if (
+        before
+        and after
+        and [name for name in before if name in after] == [name for name in after if name in before]
+    ):
         # What was added comes first: once that is taken back, the old indexes are right again.
-        for index, name in [*((0, name) for name in after if name not in before), *enumerate(before)]:
-            yield from _differences((*path, {"name": name, "at": index}), before.get(name, _ABSENT), after.get(name, _ABSENT))
+        for index, name in [
+            *((0, name) for name in after if name not in before),
+            *enumerate(before),
+        ]:
+            yield from _differences(
+                (*path, {"name": name, "at": index}),
+                before.get(name, _ABSENT),
+                after.get(name, _ABSENT),
+            )
     else:
         yield path, old, new
 
@@ -82,7 +113,11 @@ def _by_name(value: object) -> Json:
 
 def _at(tree: Any, path: Sequence[Any]) -> Any:
     for step in path:
-        tree = mapping(tree).get(step, _ABSENT) if isinstance(step, str) else _by_name(tree).get(step["name"], _ABSENT)
+        tree = (
+            mapping(tree).get(step, _ABSENT)
+            if isinstance(step, str)
+            else _by_name(tree).get(step["name"], _ABSENT)
+        )
     return tree
 
 
@@ -118,7 +153,10 @@ def take_back(document: Json, field: JsonObject) -> bool:
 
 def in_words(field: JsonObject) -> str:
     """Such as `spec.containers[web].image`."""
-    return "".join(f".{step}" if isinstance(step, str) else f"[{step['name']}]" for step in items(field, "path")).removeprefix(".")
+    return "".join(
+        f".{step}" if isinstance(step, str) else f"[{step['name']}]"
+        for step in items(field, "path")
+    ).removeprefix(".")
 
 
 def side(fields: Sequence[JsonObject], member: str) -> Json:
@@ -127,9 +165,19 @@ def side(fields: Sequence[JsonObject], member: str) -> Json:
     for field in fields:
         tree: Any = root
         for step, following in zip(field["path"], [*field["path"][1:], None], strict=True):
-            if following is None and member not in field and (member == "old" or "became" not in field):
+            if (
+                following is None
+                and member not in field
+                and (member == "old" or "became" not in field)
+            ):
                 break
-            value = field.get(member, "(too long to show)") if following is None else {} if isinstance(following, str) else []
+            value = (
+                field.get(member, "(too long to show)")
+                if following is None
+                else {}
+                if isinstance(following, str)
+                else []
+            )
             if isinstance(step, str):
                 tree = tree.setdefault(step, value)
             else:

@@ -56,7 +56,13 @@ _OPEN_GROUPS: Final = (
     "policy",
     *(f"{name}.k8s.io" for name in ("discovery", "networking", "scheduling", "storage")),
 )
-_MADE_AGAIN: Final = ("pods", "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch")
+_MADE_AGAIN: Final = (
+    "pods",
+    "replicasets.apps",
+    "controllerrevisions.apps",
+    "endpointslices.discovery.k8s.io",
+    "jobs.batch",
+)
 _OF_PODS: Final = (CLAIMS, "resourceclaims.resource.k8s.io", "ciliumendpoints.cilium.io")
 
 RUN_ONCE: Final[Mapping[str, str]] = {
@@ -85,7 +91,10 @@ def is_passing(place: Place, document: JsonObject) -> bool:
         return True
     if place.kind == "endpoints":
         return "endpoints.kubernetes.io/managed-by" in strings(document, "metadata", "labels")
-    if place.kind == "configmaps" and place.name in ("kube-root-ca.crt", "openshift-service-ca.crt"):
+    if place.kind == "configmaps" and place.name in (
+        "kube-root-ca.crt",
+        "openshift-service-ca.crt",
+    ):
         return True
     if place.kind in _MADE_AGAIN:
         return any(owner.get("controller") for owner in owners)

@@ -24,13 +24,26 @@ _SET_BY_CLUSTER: Final = (
     "service.k8s.alibaba/loadbalancer-id",
 )
 """Prefixes of labels and annotations."""
-_NEAR_THE_NODE: Final = ('"privileged":true', '"hostPath":', '"hostPID":true', '"hostIPC":true', '"hostNetwork":true', '"SYS_ADMIN"')
+_NEAR_THE_NODE: Final = (
+    '"privileged":true',
+    '"hostPath":',
+    '"hostPID":true',
+    '"hostIPC":true',
+    '"hostNetwork":true',
+    '"SYS_ADMIN"',
+)
 
 
 def manifest(place: Place, document: JsonObject) -> Json:
     """Without owners and finalizers. Only custom resources have their status."""
-    made = deepcopy({key: value for key, value in document.items() if key != "status" or is_custom(place.group)})
-    made["metadata"] = {"name": place.name, **({"namespace": place.namespace} if place.namespace else {}), **_marks(document)}
+    made = deepcopy(
+        {key: value for key, value in document.items() if key != "status" or is_custom(place.group)}
+    )
+    made["metadata"] = {
+        "name": place.name,
+        **({"namespace": place.namespace} if place.namespace else {}),
+        **_marks(document),
+    }
     if place.kind == "namespaces":
         made.pop("spec", None)
     elif place.kind == "secrets" and text(made, "type") == "kubernetes.io/service-account-token":
@@ -58,13 +71,21 @@ def _marks(document: JsonObject) -> Json:
 
 def grants(document: JsonObject) -> str:
     """What a binding grants to whom, or ""."""
-    subjects = ", ".join(f"{text(each, 'kind')} {text(each, 'name')}" for each in items(document, "subjects"))
-    return f"grants {text(document, 'roleRef', 'name')} to {subjects}" if "roleRef" in document else ""
+    subjects = ", ".join(
+        f"{text(each, 'kind')} {text(each, 'name')}" for each in items(document, "subjects")
+    )
+    return (
+        f"grants {text(document, 'roleRef', 'name')} to {subjects}" if "roleRef" in document else ""
+    )
 
 
 def is_privileged(place: Place, document: JsonObject) -> bool:
     """Whether the object gives power over the whole cluster, or over a node."""
     if (place.group == RBAC and not place.namespace) or place.namespace == "kube-system":
         return True
-    written = canonical(mapping(document, "spec")) if place.namespace or place.kind == "persistentvolumes" else ""
+    written = (
+        canonical(mapping(document, "spec"))
+        if place.namespace or place.kind == "persistentvolumes"
+        else ""
+    )
     return any(words in written for words in _NEAR_THE_NODE)

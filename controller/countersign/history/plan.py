@@ -10,7 +10,15 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from countersign.history.entry import CREATE, DELETE, UPDATE, Entry, Place
-from countersign.history.fields import APPLIED, changed, digest, in_words, is_as_before, substance, take_back
+from countersign.history.fields import (
+    APPLIED,
+    changed,
+    digest,
+    in_words,
+    is_as_before,
+    substance,
+    take_back,
+)
 from countersign.history.kinds import CLAIMS, DEFINITIONS, RUN_ONCE
 from countersign.history.manifests import manifest
 from countersign.kube.document import Json, JsonObject, items, mapping, text
@@ -43,7 +51,13 @@ class Action(StrEnum):
     NOTHING = "nothing"
 
 
-WRITING: Final = (Action.BRING_BACK, Action.CHANGE_BACK, Action.REPLACE, Action.FINISH, Action.DELETE)
+WRITING: Final = (
+    Action.BRING_BACK,
+    Action.CHANGE_BACK,
+    Action.REPLACE,
+    Action.FINISH,
+    Action.DELETE,
+)
 
 
 class Step(NamedTuple):
@@ -85,7 +99,11 @@ def stored(changes: Sequence[Change], live: JsonObject) -> list[Change]:
         if entry.operation == CREATE:
             was_made = entry.uid in uids
         elif entry.operation == DELETE:
-            stands = bool(entry.uid) and entry.uid == uid_of(live) and not text(live, "metadata", "deletionTimestamp")
+            stands = (
+                bool(entry.uid)
+                and entry.uid == uid_of(live)
+                and not text(live, "metadata", "deletionTimestamp")
+            )
             was_made = not stands and entry.uid not in deleted
             deleted.add(entry.uid)
         else:
@@ -118,7 +136,10 @@ class _Rewind:
         entry, taken = change.entry, 0
         if entry.operation == CREATE:
             if entry.uid == uid_of(self._live) and not self.was_deleted:
-                self.is_new, self.is_untouched = True, digest(substance(self.state)) == text(change.body, "digest")
+                self.is_new, self.is_untouched = (
+                    True,
+                    digest(substance(self.state)) == text(change.body, "digest"),
+                )
             if entry.uid == uid_of(self.state) or not self.state:
                 self.state, self.lost, self.was_deleted = {}, "", False
                 self._failed.clear()
@@ -132,16 +153,26 @@ class _Rewind:
                     self._failed.add(in_words(field))
         # Or else somebody else made it again in between, and theirs is newer.
         elif not (self.was_deleted and self.state):
-            self.state, self.lost, self.was_deleted = deepcopy(dict(mapping(change.body, "object"))), entry.lost, True
+            self.state, self.lost, self.was_deleted = (
+                deepcopy(dict(mapping(change.body, "object"))),
+                entry.lost,
+                True,
+            )
         return taken
 
     def left(self) -> str:
         """Names the fields that somebody has changed since."""
-        fields = sorted(name for name in self._failed if not is_as_before(self.state, self._oldest[name]) and not name.endswith(APPLIED))
+        fields = sorted(
+            name
+            for name in self._failed
+            if not is_as_before(self.state, self._oldest[name]) and not name.endswith(APPLIED)
+        )
         return f"changed since, and left: {listed(fields, _NAMED)}" if fields else ""
 
 
-def step_for(changes: Sequence[Change], live: JsonObject, *, created: bool = False, replace: bool = False) -> Step:
+def step_for(
+    changes: Sequence[Change], live: JsonObject, *, created: bool = False, replace: bool = False
+) -> Step:
     """`changes`: of one name, the oldest first.
 
     `created`: also delete what they made. `replace`: also what somebody else has made in its place.
@@ -155,15 +186,28 @@ def step_for(changes: Sequence[Change], live: JsonObject, *, created: bool = Fal
         action, note = _after_creation(place, rewind, created=created)
     elif not live:
         is_gone = bool(made) and made[0].entry.operation == UPDATE
-        action, note = (Action.STAYS, "somebody has deleted it since") if is_gone else (Action.NOTHING, "")
+        action, note = (
+            (Action.STAYS, "somebody has deleted it since") if is_gone else (Action.NOTHING, "")
+        )
     else:
         fields = _differences(rewind.state, live)
-        action = Action.CHANGE_BACK if fields else Action.CANNOT if rewind.lost else Action.STAYS if rewind.left() else Action.NOTHING
+        action = (
+            Action.CHANGE_BACK
+            if fields
+            else Action.CANNOT
+            if rewind.lost
+            else Action.STAYS
+            if rewind.left()
+            else Action.NOTHING
+        )
         note = "; ".join(filter(None, (fields, rewind.left(), rewind.lost)))
         if not rewind.state:  # made and deleted, and the live object is somebody else's
             action, note = Action.NOTHING, ""
         elif _may_delete(rewind.state, live):
-            action, note = Action.CANNOT, f"Kubernetes could delete data after that, so change it back by hand: {fields}"
+            action, note = (
+                Action.CANNOT,
+                f"Kubernetes could delete data after that, so change it back by hand: {fields}",
+            )
     return Step(action, place, changes, rewind.state, live, note)
 
 
@@ -172,11 +216,18 @@ def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
     itself.
     """
     was, now = mapping(wanted, "spec"), mapping(live, "spec")
-    shrinks = text(was, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete" and was.get("replicas", 1) < now.get(
-        "replicas", 1
+    shrinks = text(
+        was, "persistentVolumeClaimRetentionPolicy", "whenScaled"
+    ) == "Delete" and was.get("replicas", 1) < now.get("replicas", 1)
+    frees = (
+        text(was, "persistentVolumeReclaimPolicy")
+        == "Delete"
+        != text(now, "persistentVolumeReclaimPolicy")
     )
-    frees = text(was, "persistentVolumeReclaimPolicy") == "Delete" != text(now, "persistentVolumeReclaimPolicy")
-    owners = [{text(owner, "uid") for owner in items(each, "metadata", "ownerReferences")} for each in (wanted, live)]
+    owners = [
+        {text(owner, "uid") for owner in items(each, "metadata", "ownerReferences")}
+        for each in (wanted, live)
+    ]
     return shrinks or frees or not owners[0] <= owners[1]
 
 
@@ -192,16 +243,27 @@ def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Ac
     )
 
 
-def _after_deletion(place: Place, rewind: _Rewind, live: JsonObject, *, replace: bool) -> tuple[Action, str]:
+def _after_deletion(
+    place: Place, rewind: _Rewind, live: JsonObject, *, replace: bool
+) -> tuple[Action, str]:
     if place.kind in RUN_ONCE:
-        return (Action.NOTHING, "") if live else (Action.STAYS, "deleted, and not created again: it would run a second time")
+        return (
+            (Action.NOTHING, "")
+            if live
+            else (Action.STAYS, "deleted, and not created again: it would run a second time")
+        )
     if not rewind.state:
         return Action.STAYS if live else Action.CANNOT, rewind.lost
     if not live or text(live, "metadata", "deletionTimestamp"):
-        return Action.BRING_BACK, {"jobs.batch": "suspended", DEFINITIONS: "without its objects"}.get(place.kind, rewind.lost)
+        return Action.BRING_BACK, {
+            "jobs.batch": "suspended",
+            DEFINITIONS: "without its objects",
+        }.get(place.kind, rewind.lost)
     fields = _differences(*(_comparable(place, each) for each in (rewind.state, live)))
     if not fields or place.kind == "namespaces":
-        is_half_made = any(text(each, "manager") == MANAGER for each in items(live, "metadata", "managedFields"))
+        is_half_made = any(
+            text(each, "manager") == MANAGER for each in items(live, "metadata", "managedFields")
+        )
         return Action.FINISH if is_half_made else Action.NOTHING, ""
     # Kubernetes makes this account again at once, without what people had put into it.
     is_bare = (place.kind, place.name) == ("serviceaccounts", "default") and not (
@@ -220,18 +282,28 @@ def _comparable(place: Place, document: JsonObject) -> JsonObject:
     made = manifest(place, document)
     if place.kind == "jobs.batch":
         return substance(made)
-    for part in (made.get("spec", {}), *items(made, "spec", "ports")) if place.kind == "services" else ():
+    for part in (
+        (made.get("spec", {}), *items(made, "spec", "ports")) if place.kind == "services" else ()
+    ):
         for member in _ASSIGNED:
             part.pop(member, None)
     return made
 
 
 def _differences(wanted: JsonObject, live: JsonObject) -> str:
-    fields = [in_words(each) for each in changed(wanted, live, secret=True) if each["path"][-1] != APPLIED]
+    fields = [
+        in_words(each) for each in changed(wanted, live, secret=True) if each["path"][-1] != APPLIED
+    ]
     return listed(fields, _NAMED) if fields else ""
 
 
-def plan(changes: Iterable[Change], live: Mapping[Place, JsonObject | None], *, created: bool = False, replace: bool = False) -> list[Step]:
+def plan(
+    changes: Iterable[Change],
+    live: Mapping[Place, JsonObject | None],
+    *,
+    created: bool = False,
+    replace: bool = False,
+) -> list[Step]:
     """A step for each name, the latest first.
 
     `live`: None for an object that this person may not read.
@@ -243,7 +315,9 @@ def plan(changes: Iterable[Change], live: Mapping[Place, JsonObject | None], *, 
             steps.append(step_for(some, found, created=created, replace=replace))
         else:
             is_new = some[0].entry.operation == CREATE and not created
-            steps.append(Step(Action.STAYS if is_new else Action.CANNOT, place, some, {}, {}, _UNREADABLE))
+            steps.append(
+                Step(Action.STAYS if is_new else Action.CANNOT, place, some, {}, {}, _UNREADABLE)
+            )
     return steps
 
 
@@ -260,7 +334,11 @@ def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
         if entry.operation == CREATE:
             yield (
                 change,
-                "gone" if entry.uid != uid_of(step.live) else "with kubectl" if entry.place.kind in _HOLD_MORE else "with --created",
+                "gone"
+                if entry.uid != uid_of(step.live)
+                else "with kubectl"
+                if entry.place.kind in _HOLD_MORE
+                else "with --created",
             )
         elif entry.lost:
             yield change, f"no: {entry.lost}"
@@ -268,11 +346,22 @@ def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
             action, _ = _after_deletion(step.place, rewind, step.live, replace=False)
             yield (
                 change,
-                {Action.NOTHING: "is back", Action.DIFFERS: "with --replace", Action.STAYS: "no: it would run again"}.get(action, "yes"),
+                {
+                    Action.NOTHING: "is back",
+                    Action.DIFFERS: "with --replace",
+                    Action.STAYS: "no: it would run again",
+                }.get(action, "yes"),
             )
         elif taken and _may_delete(rewind.state, step.live):
             yield change, "by hand"
         elif taken:
             yield change, "yes" if taken == len(change.body["fields"]) else "in part"
         else:
-            yield change, "gone" if not rewind.state else "is back" if step.action is Action.NOTHING else "no: changed since"
+            yield (
+                change,
+                "gone"
+                if not rewind.state
+                else "is back"
+                if step.action is Action.NOTHING
+                else "no: changed since",
+            )

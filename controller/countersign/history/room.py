@@ -38,7 +38,9 @@ def giving_way(entries: Iterable[tuple[Entry, str]], size: int) -> Iterator[tupl
         taken = {whose: sum(map(weight, share)) for whose, share in shares.items()}
         over = sum(taken.values()) - size * _PARTS[pool]
         for share in shares.values() if over > 0 else ():
-            share.sort(key=lambda each: (each.size < _LARGE, bool(each.lost), each.at), reverse=True)
+            share.sort(
+                key=lambda each: (each.size < _LARGE, bool(each.lost), each.at), reverse=True
+            )
         while over > 0:
             whose = max(taken, key=taken.__getitem__)
             entry = shares[whose].pop()

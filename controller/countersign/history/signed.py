@@ -29,7 +29,9 @@ class Signed(NamedTuple):
             return False
         if not entry.by:  # controllers may take days
             return entry.at <= self.usable or not self.unused
-        return entry.at <= self.usable and (entry.username == self.requester or entry.uid in self.uids)
+        return entry.at <= self.usable and (
+            entry.username == self.requester or entry.uid in self.uids
+        )
 
 
 def signed_in(told: JsonObject, *, unused: bool) -> Signed | None:
@@ -37,4 +39,6 @@ def signed_in(told: JsonObject, *, unused: bool) -> Signed | None:
     if "history" not in told:
         return None
     since, usable = (parse_time(text(told, "history", member)) for member in ("since", "usable"))
-    return Signed(frozenset(items(told, "history", "uids")), text(told, "requester"), since, usable, unused)
+    return Signed(
+        frozenset(items(told, "history", "uids")), text(told, "requester"), since, usable, unused
+    )

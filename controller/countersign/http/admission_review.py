@@ -141,15 +141,23 @@ def _unreadable(body: bytes, error: Exception) -> ReviewRefused:
     try:
         envelope = _ENVELOPE.decode(body)
     except (ValueError, RecursionError):
-        return ReviewRefused("The body is not a JSON object: this address only answers AdmissionReviews of a Kubernetes API server.")
+        return ReviewRefused(
+            "The body is not a JSON object: this address only answers AdmissionReviews of a Kubernetes API server."
+        )
     if envelope.api_version != API_VERSION or envelope.kind != KIND:
         return _other_version(envelope.api_version, envelope.kind)
     what = "it is nested too deeply" if isinstance(error, RecursionError) else str(error)
-    return ReviewRefused(f"This AdmissionReview cannot be answered: {what}. So the request is not allowed.")
+    return ReviewRefused(
+        f"This AdmissionReview cannot be answered: {what}. So the request is not allowed."
+    )
 
 
 def _other_version(api_version: str, kind: str) -> ReviewRefused:
-    got = f"{api_version[:64]!a} {kind[:64]!a}" if api_version or kind else "an object without apiVersion and kind"
+    got = (
+        f"{api_version[:64]!a} {kind[:64]!a}"
+        if api_version or kind
+        else "an object without apiVersion and kind"
+    )
     return ReviewRefused(
         f"This address only answers {API_VERSION} {KIND}, and this is {got}: "
         f'set admissionReviewVersions to ["v1"] in the webhook configuration that names this address.'
@@ -223,7 +231,9 @@ def encode(uid: str, answer: Answer) -> bytes:
     """
     for key in answer.audit:
         if not _AUDIT_KEY.fullmatch(key):
-            raise ValueError(f"{key!a} cannot be the key of an audit annotation: 63 letters, digits, '.', '_' or '-' at most")
+            raise ValueError(
+                f"{key!a} cannot be the key of an audit annotation: 63 letters, digits, '.', '_' or '-' at most"
+            )
     return _ENCODER.encode(
         _Answered(
             _Response(
@@ -265,7 +275,9 @@ def _warnings(warnings: Iterable[str]) -> list[str]:
     kept: list[str] = []
     room = MAX_WARNINGS
     lines = (_unmistakable(_CONTROL.sub(" ", text).strip()) for text in warnings)
-    for line in dict.fromkeys(line if len(line) <= MAX_WARNING else line[: MAX_WARNING - 1] + "…" for line in lines):
+    for line in dict.fromkeys(
+        line if len(line) <= MAX_WARNING else line[: MAX_WARNING - 1] + "…" for line in lines
+    ):
         if line and len(line) <= room:
             room -= len(line)
             kept.append(line)

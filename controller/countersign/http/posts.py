@@ -54,7 +54,12 @@ class Posts:
     """
 
     def __init__(
-        self, app: ASGIApp, *, paths: Mapping[str, tuple[Counters | None, Answer]], callers: frozenset[str] = frozenset(), seconds: float
+        self,
+        app: ASGIApp,
+        *,
+        paths: Mapping[str, tuple[Counters | None, Answer]],
+        callers: frozenset[str] = frozenset(),
+        seconds: float,
     ) -> None:
         self._app, self._paths, self._callers, self._seconds = app, paths, callers, seconds
         self._taken = 0
@@ -74,8 +79,16 @@ class Posts:
         except ReviewRefused as refusal:
             if counters is not None:
                 counters.unreadable(refusal.status)
-            reply = Reply(refusal.status, str(refusal).encode("utf-8", "backslashreplace"), b"text/plain; charset=utf-8", decided=False)
-        headers = [(b"content-type", reply.content_type), (b"content-length", b"%d" % len(reply.body))]
+            reply = Reply(
+                refusal.status,
+                str(refusal).encode("utf-8", "backslashreplace"),
+                b"text/plain; charset=utf-8",
+                decided=False,
+            )
+        headers = [
+            (b"content-type", reply.content_type),
+            (b"content-length", b"%d" % len(reply.body)),
+        ]
         if connection.web.leaving or not reply.decided:
             headers.append((b"connection", b"close"))
         await send({"type": "http.response.start", "status": reply.status, "headers": headers})
@@ -83,10 +96,12 @@ class Posts:
 
     async def _answer(self, answer: Answer, connection: Connection, receive: Receive) -> Reply:
         if self._callers and connection.client_name not in self._callers:
-            shown = f"the certificate of {connection.client_name[:64]!a}" if connection.client_name else "no client certificate"
-            message = (
-                f"Countersign only accepts reviews from the API server, and this connection shows {shown} ({MANUAL}webhook-hardening.md)."
+            shown = (
+                f"the certificate of {connection.client_name[:64]!a}"
+                if connection.client_name
+                else "no client certificate"
             )
+            message = f"Countersign only accepts reviews from the API server, and this connection shows {shown} ({MANUAL}webhook-hardening.md)."
             # Not 401: the API server does not pass its text on.
             raise ReviewRefused(message, HTTPStatus.FORBIDDEN)
         taken = 0
@@ -96,9 +111,15 @@ class Posts:
             taken += size
             self._taken += size
             if taken > MAX_BODIES_BYTES:
-                raise ReviewRefused("The objects in this review have too many parts.", HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
+                raise ReviewRefused(
+                    "The objects in this review have too many parts.",
+                    HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+                )
             if taken > _SMALL and self._taken > MAX_BODIES_BYTES:
-                raise ReviewRefused("Too many large reviews at once: send this one again.", HTTPStatus.TOO_MANY_REQUESTS)
+                raise ReviewRefused(
+                    "Too many large reviews at once: send this one again.",
+                    HTTPStatus.TOO_MANY_REQUESTS,
+                )
 
         try:
             async with asyncio.timeout(self._seconds):
@@ -106,12 +127,16 @@ class Posts:
                 take(parsed_size(body))
                 return await answer(body)
         except TimeoutError as error:
-            message = f"The review did not arrive, or was not decided, within {self._seconds:g} seconds."
+            message = (
+                f"The review did not arrive, or was not decided, within {self._seconds:g} seconds."
+            )
             raise ReviewRefused(message, HTTPStatus.REQUEST_TIMEOUT) from error
         finally:
             self._taken -= taken
 
-    async def _read(self, connection: Connection, receive: Receive, take: Callable[[int], None]) -> bytes:
+    async def _read(
+        self, connection: Connection, receive: Receive, take: Callable[[int], None]
+    ) -> bytes:
         pieces, size = [], 0
         while True:
             # If the client has disconnected, the body ends here, and is no valid JSON.
@@ -121,6 +146,9 @@ class Posts:
             take(2 * len(pieces[-1]))  # once for the pieces, once for the joined body
             size += text_size(pieces[-1])
             if size > MAX_REVIEW_BYTES:
-                raise ReviewRefused(f"No API server sends more than {MAX_REVIEW_BYTES} bytes.", HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
+                raise ReviewRefused(
+                    f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",
+                    HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+                )
             if not message.get("more_body"):
                 return b"".join(pieces)

@@ -46,7 +46,13 @@ class Server(uvicorn.Server):
     """
 
     def __init__(
-        self, app: ASGIApp, context: ssl.SSLContext | None, *, drain: float = 0, idle: float = IDLE, most: int = CONNECTIONS
+        self,
+        app: ASGIApp,
+        context: ssl.SSLContext | None,
+        *,
+        drain: float = 0,
+        idle: float = IDLE,
+        most: int = CONNECTIONS,
     ) -> None:
         self.context, self.drain, self.idle, self.most = context, drain, idle, most
         self.leaving = False
@@ -68,7 +74,14 @@ class Server(uvicorn.Server):
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:  # noqa: ARG002  (the signature of a signal handler)
         self.leaving = True
         loop = asyncio.get_running_loop()
-        loop.call_soon_threadsafe(loop.call_later, self.drain if sig == signal.SIGTERM else 0, setattr, self, "should_exit", True)
+        loop.call_soon_threadsafe(
+            loop.call_later,
+            self.drain if sig == signal.SIGTERM else 0,
+            setattr,
+            self,
+            "should_exit",
+            True,
+        )
 
 
 class Arrival(asyncio.Protocol):
@@ -114,7 +127,10 @@ class Connection(HttpToolsProtocol):
     async def _greet(self) -> None:
         try:
             await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: self, self._socket, ssl=self.web.context, ssl_shutdown_timeout=1.0 if self.web.context else None
+                lambda: self,
+                self._socket,
+                ssl=self.web.context,
+                ssl_shutdown_timeout=1.0 if self.web.context else None,
             )
         except OSError:  # ssl.SSLError is one
             self._end()

@@ -53,11 +53,21 @@ class Api(Protocol):
     """
 
     async def get(
-        self, path: str, *, query: Mapping[str, str] | None = None, accept: str = "application/json", timeout: float = 10
+        self,
+        path: str,
+        *,
+        query: Mapping[str, str] | None = None,
+        accept: str = "application/json",
+        timeout: float = 10,
     ) -> JsonObject: ...
 
     def parts(
-        self, path: str, *, accept: str = "application/json", timeout: float = 10, cached: bool = False
+        self,
+        path: str,
+        *,
+        accept: str = "application/json",
+        timeout: float = 10,
+        cached: bool = False,
     ) -> AsyncGenerator[Part, None]:
         """A whole collection in parts.
 
@@ -73,7 +83,12 @@ class Api(Protocol):
     async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject: ...
 
     async def patch(
-        self, path: str, body: Any, *, content_type: str = "application/merge-patch+json", timeout: float = 10
+        self,
+        path: str,
+        body: Any,
+        *,
+        content_type: str = "application/merge-patch+json",
+        timeout: float = 10,
     ) -> JsonObject: ...
 
     async def delete(self, path: str, *, uid: str = "", timeout: float = 10) -> None: ...

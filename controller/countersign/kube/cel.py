@@ -10,7 +10,9 @@ FALSE: Final = "false"
 
 TRUE: Final = "true"
 
-_PLAIN: Final = frozenset(" !#$%&'()*+,-./0123456789:;<=>?@ABCDEFGHIJKLMNOPQRSTUVWXYZ[]^_`abcdefghijklmnopqrstuvwxyz{|}~")
+_PLAIN: Final = frozenset(
+    " !#$%&'()*+,-./0123456789:;<=>?@ABCDEFGHIJKLMNOPQRSTUVWXYZ[]^_`abcdefghijklmnopqrstuvwxyz{|}~"
+)
 
 
 _SHORT: Final = {"\n": "\\n", "\t": "\\t"}

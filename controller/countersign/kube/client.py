@@ -46,7 +46,11 @@ TimeoutError and SSLError are OSErrors.
 # Every read has our own timeout. aiohttp loses its timeouts after an answer that it cannot parse,
 # and the read would never end.
 _CONNECT: Final = aiohttp.ClientTimeout(total=None, sock_connect=10)
-_ERRORS: Final[Mapping[int, type[ApiError]]] = {_NOT_FOUND: NotFoundError, _CONFLICT: ConflictError, _GONE: GoneError}
+_ERRORS: Final[Mapping[int, type[ApiError]]] = {
+    _NOT_FOUND: NotFoundError,
+    _CONFLICT: ConflictError,
+    _GONE: GoneError,
+}
 
 
 class _TooLargeError(Exception):
@@ -64,7 +68,15 @@ class _BusyError(ApiError):
 class KubernetesApi:
     """The `Api` port. One instance per process; `close` it at the end."""
 
-    def __init__(self, *, server: str, ca_file: Path, token_file: Path, user_agent: str, clock: Clock | None = None) -> None:
+    def __init__(
+        self,
+        *,
+        server: str,
+        ca_file: Path,
+        token_file: Path,
+        user_agent: str,
+        clock: Clock | None = None,
+    ) -> None:
         configuration = Configuration(host=server, ssl_ca_cert=str(ca_file))
         configuration.retries = None
         # By default, the client uses HTTPS_PROXY and ~/.netrc. We turn that off, so that no proxy
@@ -87,12 +99,22 @@ class KubernetesApi:
         await self._rest.close()
 
     async def get(
-        self, path: str, *, query: Mapping[str, str] | None = None, accept: str = "application/json", timeout: float = 10
+        self,
+        path: str,
+        *,
+        query: Mapping[str, str] | None = None,
+        accept: str = "application/json",
+        timeout: float = 10,
     ) -> JsonObject:
         return await self._json("GET", path, query=query, accept=accept, timeout=timeout)
 
     async def parts(
-        self, path: str, *, accept: str = "application/json", timeout: float = 10, cached: bool = False
+        self,
+        path: str,
+        *,
+        accept: str = "application/json",
+        timeout: float = 10,
+        cached: bool = False,
     ) -> AsyncGenerator[Part, None]:
         """API concepts, "Retrieving large results sets in chunks". A part that is too large is
         requested again in smaller ones.
@@ -101,7 +123,12 @@ class KubernetesApi:
         while True:
             try:
                 page = await self._json(
-                    "GET", path, query={"limit": str(limit), **rest}, accept=accept, timeout=timeout, most=_MOST_BYTES if limit > 1 else 0
+                    "GET",
+                    path,
+                    query={"limit": str(limit), **rest},
+                    accept=accept,
+                    timeout=timeout,
+                    most=_MOST_BYTES if limit > 1 else 0,
                 )
             except _TooLargeError:
                 limit = max(limit // 4, 1)
@@ -120,18 +147,33 @@ class KubernetesApi:
     async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
         return await self._json("PUT", path, body=body, timeout=timeout)
 
-    async def patch(self, path: str, body: Any, *, content_type: str = "application/merge-patch+json", timeout: float = 10) -> JsonObject:
-        return await self._json("PATCH", path, body=body, content_type=content_type, timeout=timeout)
+    async def patch(
+        self,
+        path: str,
+        body: Any,
+        *,
+        content_type: str = "application/merge-patch+json",
+        timeout: float = 10,
+    ) -> JsonObject:
+        return await self._json(
+            "PATCH", path, body=body, content_type=content_type, timeout=timeout
+        )
 
     async def dry_patch(self, path: str, *, timeout: float = 10) -> tuple[str, ...]:
         """The warnings on a dry run that changes nothing. Raises ApiError."""
         kind = "application/merge-patch+json"
-        response = await self._send("PATCH", path, query={"dryRun": "All"}, body={}, content_type=kind, timeout=timeout)
+        response = await self._send(
+            "PATCH", path, query={"dryRun": "All"}, body={}, content_type=kind, timeout=timeout
+        )
         response.release()
         return tuple(response.headers.getall("Warning", ()))
 
     async def delete(self, path: str, *, uid: str = "", timeout: float = 10) -> None:
-        body = {"kind": "DeleteOptions", "apiVersion": "v1", **({"preconditions": {"uid": uid}} if uid else {})}
+        body = {
+            "kind": "DeleteOptions",
+            "apiVersion": "v1",
+            **({"preconditions": {"uid": uid}} if uid else {}),
+        }
         await self._json("DELETE", path, body=body, timeout=timeout)
 
     async def watch(
@@ -153,7 +195,9 @@ class KubernetesApi:
         finally:
             response.close()
 
-    async def _json(self, method: str, path: str, *, timeout: float, most: int = 0, **parts: Any) -> JsonObject:
+    async def _json(
+        self, method: str, path: str, *, timeout: float, most: int = 0, **parts: Any
+    ) -> JsonObject:
         try:
             async with asyncio.timeout(timeout):
                 response = await self._send(method, path, timeout=timeout, **parts)
@@ -162,9 +206,13 @@ class KubernetesApi:
                 finally:
                     response.release()
         except _BROKEN as error:
-            raise ApiError(0, f"{method} {path}: no answer from the API server ({error!r}).") from error
+            raise ApiError(
+                0, f"{method} {path}: no answer from the API server ({error!r})."
+            ) from error
 
-    async def _send(self, method: str, path: str, *, timeout: float, **parts: Any) -> aiohttp.ClientResponse:
+    async def _send(
+        self, method: str, path: str, *, timeout: float, **parts: Any
+    ) -> aiohttp.ClientResponse:
         """If the API server is busy and says when to come back, ask once more, unless `timeout`
         ends before.
         """
@@ -208,13 +256,20 @@ class KubernetesApi:
                 self._compare_clocks(response.headers.get("Date", ""))
                 if response.ok:
                     return response
-                status, fault = response.status, f"HTTP status {response.status}, and its body broke off"
+                status, fault = (
+                    response.status,
+                    f"HTTP status {response.status}, and its body broke off",
+                )
                 async with response:
                     refusal = _refused(status, await response.read())
         except _BROKEN as error:
             raise ApiError(status, f"{method} {path}: {fault} ({error!r}).") from error
         pause = response.headers.get("Retry-After", "")
-        raise _BusyError(status, str(refusal), int(pause)) if status in _BUSY and pause.isdecimal() else refusal
+        raise (
+            _BusyError(status, str(refusal), int(pause))
+            if status in _BUSY and pause.isdecimal()
+            else refusal
+        )
 
     def _compare_clocks(self, date: str) -> None:
         if self._clock is None or not date:
@@ -230,12 +285,16 @@ class KubernetesApi:
             try:
                 self._token = (await asyncio.to_thread(self._token_file.read_text)).strip()
             except OSError as error:
-                raise ApiError(0, f"The token file {self._token_file} cannot be read: {error}.") from error
+                raise ApiError(
+                    0, f"The token file {self._token_file} cannot be read: {error}."
+                ) from error
             self._token_read = now
         return self._token
 
 
-async def _lines(response: aiohttp.ClientResponse, timeout: float) -> AsyncGenerator[bytearray, None]:
+async def _lines(
+    response: aiohttp.ClientResponse, timeout: float
+) -> AsyncGenerator[bytearray, None]:
     """The lines of an answer, with any length. aiohttp only reads lines up to 4 MiB, and the event
     of a large Role is longer. `timeout`: for each read.
     """
@@ -290,9 +349,13 @@ def _refused(status: int, body: bytes) -> ApiError:
         answer = {}
     if answer.get("code") == status:
         return _error(answer)
-    return ApiError(status, f"HTTP status {status}, and not in the API server's words: {body[:100]!r}.")
+    return ApiError(
+        status, f"HTTP status {status}, and not in the API server's words: {body[:100]!r}."
+    )
 
 
 def _error(status: Any) -> ApiError:
     code = status.get("code", 0) if isinstance(status, Mapping) else 0
-    return _ERRORS.get(code, ApiError)(code, text(status, "message") or f"The API server answered {code}.")
+    return _ERRORS.get(code, ApiError)(
+        code, text(status, "message") or f"The API server answered {code}."
+    )

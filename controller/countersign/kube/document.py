@@ -48,7 +48,13 @@ def canonical(value: Any) -> str:
     if kind is str:
         return encode_basestring_ascii(value)
     if kind is dict or isinstance(value, Mapping):
-        return "{" + ",".join([f"{encode_basestring_ascii(key)}:{canonical(value[key])}" for key in sorted(value)]) + "}"
+        return (
+            "{"
+            + ",".join(
+                [f"{encode_basestring_ascii(key)}:{canonical(value[key])}" for key in sorted(value)]
+            )
+            + "}"
+        )
     if kind is list or (isinstance(value, Sequence) and not isinstance(value, str)):
         return "[" + ",".join([canonical(item) for item in value]) + "]"
     return value.text if isinstance(value, Number) else json.dumps(value)

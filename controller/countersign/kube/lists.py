@@ -25,7 +25,9 @@ def part_of_list(page: JsonObject) -> tuple[Sequence[JsonObject], str]:
     after the last. Raises WireError.
     """
     if not text(page, "kind").endswith("List") or not text(page, "metadata", "resourceVersion"):
-        raise WireError(f"the API server answered with no list ({text(page, 'kind') or 'no kind'}); is there a proxy in between?")
+        raise WireError(
+            f"the API server answered with no list ({text(page, 'kind') or 'no kind'}); is there a proxy in between?"
+        )
     rest = mapping(page, "metadata").get("continue") or ""
     if not isinstance(rest, str):
         raise WireError("the API server answered with a part of a list that nothing can follow")

@@ -17,7 +17,12 @@ def owner_reference(uid: str) -> Json:
 
     When the chart is uninstalled, the garbage collector deletes all objects with this reference.
     """
-    return {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "name": OWNER, "uid": uid}
+    return {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "ClusterRole",
+        "name": OWNER,
+        "uid": uid,
+    }
 
 
 class Owner(Protocol):

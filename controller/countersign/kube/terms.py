@@ -36,7 +36,10 @@ class Term:
     def item(self, key: "Term | str") -> "Term":
         """A text in a map; "" if it is absent."""
         name = fixed(key)
-        return Term(f'{self.cel}[?{name.cel}].orValue("")', lambda scope: self.of(scope).get(name.of(scope), ""))
+        return Term(
+            f'{self.cel}[?{name.cel}].orValue("")',
+            lambda scope: self.of(scope).get(name.of(scope), ""),
+        )
 
     def equals(self, other: object) -> "Term":
         right = fixed(other)
@@ -51,10 +54,16 @@ class Term:
         return Term(f"{self.cel} in {right.cel}", lambda scope: self.of(scope) in right.of(scope))
 
     def starts(self, *prefixes: str) -> "Term":
-        return Term(f"{literals(prefixes)}.exists(p, {self.cel}.startsWith(p))", lambda scope: self.of(scope).startswith(prefixes))
+        return Term(
+            f"{literals(prefixes)}.exists(p, {self.cel}.startsWith(p))",
+            lambda scope: self.of(scope).startswith(prefixes),
+        )
 
     def before(self, separator: str) -> "Term":
-        return Term(f"{self.cel}.split({literal(separator)})[0]", lambda scope: self.of(scope).partition(separator)[0])
+        return Term(
+            f"{self.cel}.split({literal(separator)})[0]",
+            lambda scope: self.of(scope).partition(separator)[0],
+        )
 
     def exists(self, name: str, test: Callable[["Term"], "Term"]) -> "Term":
         """Whether an item of a list, or a key of a map, passes the test.
@@ -63,7 +72,8 @@ class Term:
         """
         inner = test(named(name))
         return Term(
-            f"{self.cel}.exists({name}, {inner.cel})", lambda scope: any(inner.of({**scope, name: each}) for each in self.of(scope))
+            f"{self.cel}.exists({name}, {inner.cel})",
+            lambda scope: any(inner.of({**scope, name: each}) for each in self.of(scope)),
         )
 
     def called(self, name: str, test: Callable[["Term"], "Term"]) -> "Term":
@@ -72,7 +82,10 @@ class Term:
 
     def then(self, yes: object, no: object) -> "Term":
         one, other = fixed(yes), fixed(no)
-        return Term(f"({self.cel} ? {one.cel} : {other.cel})", lambda scope: (one if self.of(scope) else other).of(scope))
+        return Term(
+            f"({self.cel} ? {one.cel} : {other.cel})",
+            lambda scope: (one if self.of(scope) else other).of(scope),
+        )
 
     def __add__(self, other: object) -> "Term":
         right = fixed(other)
@@ -89,7 +102,10 @@ class Term:
 
 
 def either(*terms: Term) -> Term:
-    return Term(f"({' || '.join(each.cel for each in terms) or FALSE})", lambda scope: any(each.of(scope) for each in terms))
+    return Term(
+        f"({' || '.join(each.cel for each in terms) or FALSE})",
+        lambda scope: any(each.of(scope) for each in terms),
+    )
 
 
 def named(variable: str) -> Term:
@@ -97,7 +113,11 @@ def named(variable: str) -> Term:
 
 
 def fixed(value: object) -> Term:
-    return value if isinstance(value, Term) else Term("null" if value is None else constant(value), lambda _: value)
+    return (
+        value
+        if isinstance(value, Term)
+        else Term("null" if value is None else constant(value), lambda _: value)
+    )
 
 
 ALWAYS: Final = Term(TRUE, lambda _: True)
@@ -107,9 +127,13 @@ IS_NEW: Final = OLD.equals(None)
 """Test this before you read `OLD`."""
 NAME: Final = named("request").at("name")
 NAMESPACE: Final = named("request").at("namespace")
-RESOURCE: Final = Term("request.resource.resource", lambda scope: scope["request"]["resource"]["resource"])
+RESOURCE: Final = Term(
+    "request.resource.resource", lambda scope: scope["request"]["resource"]["resource"]
+)
 
 
 def changed(path: str) -> Term:
     """Whether an update changes the field."""
-    return Term(f"object.?{path} != oldObject.?{path}", (~NEW.at(path, None).equals(OLD.at(path, None))).of)
+    return Term(
+        f"object.?{path} != oldObject.?{path}", (~NEW.at(path, None).equals(OLD.at(path, None))).of
+    )

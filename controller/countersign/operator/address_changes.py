@@ -30,7 +30,15 @@ class AddressChanges:
     """`book`: the current addresses."""
 
     def __init__(
-        self, clock: Clock, post: Post, outbox: Outbox, known: KnownAddresses, notices: Notices, meter: Meter, *, folder: Path
+        self,
+        clock: Clock,
+        post: Post,
+        outbox: Outbox,
+        known: KnownAddresses,
+        notices: Notices,
+        meter: Meter,
+        *,
+        folder: Path,
     ) -> None:
         self.book = AddressBook()
         self._clock = clock
@@ -56,11 +64,15 @@ class AddressChanges:
         changed = self._known ^ self.book.all()
         for address in sorted(changed - self._under_way.keys()):
             await self._tell(address, snapshot)
-        settled = frozenset(address for address, delivery in self._under_way.items() if not delivery.left)
+        settled = frozenset(
+            address for address, delivery in self._under_way.items() if not delivery.left
+        )
         if settled:
             await self._secret.write(self._known ^ settled)
             self._known ^= settled
-            self._under_way = {address: delivery for address, delivery in self._under_way.items() if delivery.left}
+            self._under_way = {
+                address: delivery for address, delivery in self._under_way.items() if delivery.left
+            }
 
     async def _read(self) -> None:
         try:
@@ -77,10 +89,14 @@ class AddressChanges:
     async def _tell(self, address: Address, snapshot: Snapshot) -> None:
         is_new = address in self.book.all()
         news = (added if is_new else removed)(address, snapshot.cluster.name)
-        self._under_way[address] = self._outbox.put(f"address {address.name} {address.url}", news, [address], self._clock.now())
+        self._under_way[address] = self._outbox.put(
+            f"address {address.name} {address.url}", news, [address], self._clock.now()
+        )
         if is_new:
             return
         uid = snapshot.default.meta.uid if snapshot.default else ""
         about = Target(GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=uid)
         sentence = f"An address of {address.name} was removed, or is not valid any more. Notifications no longer go there."
-        await self._notices.tell(Notice("ProtectedEnvironment", about, "AddressRemoved", sentence, warning=True))
+        await self._notices.tell(
+            Notice("ProtectedEnvironment", about, "AddressRemoved", sentence, warning=True)
+        )

@@ -35,7 +35,9 @@ class PackagedDefinitions:
     async def ensure(self) -> None:
         """Raises ApiError."""
         now = self._clock.monotonic()
-        if now >= self._agreed_until and all([await self._bring(manifest) for manifest in self._wanted]):
+        if now >= self._agreed_until and all(
+            [await self._bring(manifest) for manifest in self._wanted]
+        ):
             self._agreed_until = now + _GOOD_FOR
 
     async def _bring(self, wanted: dict[str, Any]) -> bool:
@@ -55,7 +57,14 @@ class PackagedDefinitions:
         try:
             await self._api.replace(
                 f"{_COLLECTION}/{name}",
-                {**wanted, "metadata": {**metadata, "name": name, "resourceVersion": text(live, "metadata", "resourceVersion")}},
+                {
+                    **wanted,
+                    "metadata": {
+                        **metadata,
+                        "name": name,
+                        "resourceVersion": text(live, "metadata", "resourceVersion"),
+                    },
+                },
             )
         except ConflictError:
             return False
@@ -68,13 +77,20 @@ class PackagedDefinitions:
         False if the caller must check the CRD again.
         """
         owners = items(live, "metadata", "managedFields")
-        kept = [owner for owner in owners if text(owner, "operation") == "Apply" or text(owner, "subresource")]
+        kept = [
+            owner
+            for owner in owners
+            if text(owner, "operation") == "Apply" or text(owner, "subresource")
+        ]
         if len(kept) == len(owners):
             return True
         if kept:  # an empty list changes nothing
             try:
                 name = text(live, "metadata", "name")
-                await self._api.replace(f"{_COLLECTION}/{name}", {**live, "metadata": {**live["metadata"], "managedFields": kept}})
+                await self._api.replace(
+                    f"{_COLLECTION}/{name}",
+                    {**live, "metadata": {**live["metadata"], "managedFields": kept}},
+                )
             except ConflictError:
                 return False
         return bool(kept)

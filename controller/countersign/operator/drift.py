@@ -44,11 +44,22 @@ class Drift:
         settings = SeenSettings.of(snapshot)
         namespaces = tuple(snapshot.namespaces.values())
         environments = tuple(settings.environments.values())
-        memberships = {each.meta.uid: lost_protection.membership_of(each, environments) for each in namespaces}
+        memberships = {
+            each.meta.uid: lost_protection.membership_of(each, environments) for each in namespaces
+        }
         known, self._settings = self._settings, settings
         environments_then = {**settings.environments, **(known.environments if known else {})}
-        holding = {name: each for name, each in environments_then.items() if each.mode is Mode.ENFORCE}
-        elsewhere = {name: lost_protection.taken_over(name, known, settings, snapshot.namespaces) for name in holding} if known else {}
+        holding = {
+            name: each for name, each in environments_then.items() if each.mode is Mode.ENFORCE
+        }
+        elsewhere = (
+            {
+                name: lost_protection.taken_over(name, known, settings, snapshot.namespaces)
+                for name in holding
+            }
+            if known
+            else {}
+        )
         departed: defaultdict[str, list[Left]] = defaultdict(list)
         for each in namespaces:
             before = self._memberships.get(each.meta.uid) or lost_protection.membership_noted(each)
@@ -57,47 +68,78 @@ class Drift:
                     if each.meta.name not in elsewhere.get(one.environment, ()):
                         departed[one.environment].append(one)
         self._memberships = memberships
-        for weakened in lost_protection.weakened(known, settings, snapshot.namespaces) if known else ():
+        for weakened in (
+            lost_protection.weakened(known, settings, snapshot.namespaces) if known else ()
+        ):
             await self._tell_weakened(weakened)
         for name, those in departed.items():
             await self._tell_left(name, those)
         by_labels = frozenset(each.meta.name for each in environments if not each.selector.is_empty)
-        await self._note(namespaces, {uid: lost_protection.note(each, by_labels) for uid, each in memberships.items()})
+        await self._note(
+            namespaces,
+            {uid: lost_protection.note(each, by_labels) for uid, each in memberships.items()},
+        )
 
     async def _tell_weakened(self, one: Weakened) -> None:
         self._meter.weakened(one.plural)
         what = "; ".join(one.what)
         registers = one.plural == "reviewers"
-        reason, sentence = ("Registered", f"Who may sign has changed: {what}.") if registers else ("ProtectionWeakened", f"{what}.")
-        about = Target(group=GROUP, version=VERSION, resource=one.plural, name=one.meta.name, uid=one.meta.uid)
+        reason, sentence = (
+            ("Registered", f"Who may sign has changed: {what}.")
+            if registers
+            else ("ProtectionWeakened", f"{what}.")
+        )
+        about = Target(
+            group=GROUP, version=VERSION, resource=one.plural, name=one.meta.name, uid=one.meta.uid
+        )
         await self._notices.tell(Notice(one.kind, about, reason, sentence, warning=not registers))
 
     async def _tell_left(self, environment: str, those: Sequence[Left]) -> None:
         for _ in those:
             self._meter.left(environment)
         for one in those[:_MOST]:
-            target = Target(group="", version="v1", resource="namespaces", name=one.namespace.name, uid=one.namespace.uid)
-            sentence = (
-                f"The namespace has left the environment {environment}: {one.difference}. The API server's audit log says who did it."
+            target = Target(
+                group="",
+                version="v1",
+                resource="namespaces",
+                name=one.namespace.name,
+                uid=one.namespace.uid,
             )
-            await self._notices.tell(Notice("Namespace", target, "LeftEnvironment", sentence, warning=True))
+            sentence = f"The namespace has left the environment {environment}: {one.difference}. The API server's audit log says who did it."
+            await self._notices.tell(
+                Notice("Namespace", target, "LeftEnvironment", sentence, warning=True)
+            )
         if len(those) > _MOST:
-            _log.warning("%d more namespaces have left the environment %s", len(those) - _MOST, environment)
+            _log.warning(
+                "%d more namespaces have left the environment %s", len(those) - _MOST, environment
+            )
 
     async def _note(self, namespaces: Sequence[Namespace], notes: Mapping[str, str | None]) -> None:
         failed: ApiError | None = None
         for namespace in namespaces:
             wanted = notes[namespace.meta.uid]
-            if namespace.meta.deleting or namespace.annotations.get(ANNOTATION_ENVIRONMENTS) == wanted:
+            if (
+                namespace.meta.deleting
+                or namespace.annotations.get(ANNOTATION_ENVIRONMENTS) == wanted
+            ):
                 continue
-            patch = {"metadata": {"uid": namespace.meta.uid, "annotations": {ANNOTATION_ENVIRONMENTS: wanted}}}
+            patch = {
+                "metadata": {
+                    "uid": namespace.meta.uid,
+                    "annotations": {ANNOTATION_ENVIRONMENTS: wanted},
+                }
+            }
             try:
                 await self._api.patch(f"/api/v1/namespaces/{namespace.meta.name}", patch)
             # The namespace is gone, or a new one has its name.
             except (ConflictError, NotFoundError):
                 continue
             except ApiError as error:
-                _log.warning("writing the environments of the namespace %s into its annotation failed: %s", namespace.meta.name, error)
+                _log.warning(
+                    "writing the environments of the namespace %s into its annotation failed: %s",
+                    namespace.meta.name,
+                    error,
+                )
                 failed = error
         if failed is not None:
             raise failed

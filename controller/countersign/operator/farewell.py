@@ -14,7 +14,10 @@ from countersign.kube.document import JsonObject, text
 from countersign.kube.owner import OWNER
 
 _UNKNOWN: Final = Condition(
-    "InForce", holds=None, reason="Uninstalled", message="Countersign was uninstalled, or its operator has lost its rights."
+    "InForce",
+    holds=None,
+    reason="Uninstalled",
+    message="Countersign was uninstalled, or its operator has lost its rights.",
 )
 
 
@@ -32,7 +35,11 @@ class Farewell:
 
     def hear(self, event: str, document: JsonObject) -> None:
         """Take an event on a RoleBinding."""
-        if event == "DELETED" and (text(document, "metadata", "namespace"), text(document, "metadata", "name")) == self._binding:
+        if (
+            event == "DELETED"
+            and (text(document, "metadata", "namespace"), text(document, "metadata", "name"))
+            == self._binding
+        ):
             self._gone.set()
 
     async def run(self) -> None:
@@ -40,7 +47,15 @@ class Farewell:
         await self._gone.wait()
         snapshot = self._state.snapshot()
         reports = [
-            *(Report("protectedenvironments", each.meta, (_UNKNOWN,)) for each in snapshot.environments.values()),
-            *(Report("agentidentities", each.meta, (_UNKNOWN,)) for each in snapshot.identities.values()),
+            *(
+                Report("protectedenvironments", each.meta, (_UNKNOWN,))
+                for each in snapshot.environments.values()
+            ),
+            *(
+                Report("agentidentities", each.meta, (_UNKNOWN,))
+                for each in snapshot.identities.values()
+            ),
         ]
-        await asyncio.gather(*(self._statuses.report(each) for each in reports), return_exceptions=True)
+        await asyncio.gather(
+            *(self._statuses.report(each) for each in reports), return_exceptions=True
+        )

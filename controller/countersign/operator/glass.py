@@ -28,7 +28,14 @@ class GlassMeter(Protocol):
 class GlassWatch:
     """Compares each round with the previous one. A new process reports what it finds."""
 
-    def __init__(self, clock: Clock, log: DecisionLog, notices: Notices, meter: GlassMeter, everybody: Callable[[News], object]) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        log: DecisionLog,
+        notices: Notices,
+        meter: GlassMeter,
+        everybody: Callable[[News], object],
+    ) -> None:
         """`everybody` sends a message to all addresses, since people have only minutes to
         object.
         """
@@ -47,25 +54,49 @@ class GlassWatch:
         self._meter.glass(is_broken)
         is_ahead = glass is not None and now < glass.since
         if default is not None and glass is not None and is_ahead and glass != self._announced:
-            await self._tell(snapshot, default, "GlassAnnounced", f"{describe(glass)}. To object, run before then:", _OBJECTING)
+            await self._tell(
+                snapshot,
+                default,
+                "GlassAnnounced",
+                f"{describe(glass)}. To object, run before then:",
+                _OBJECTING,
+            )
         if default is not None and glass is not None and is_broken and not self._is_broken:
             await self._tell(snapshot, default, "GlassBroken", f"{describe(glass)}.")
         if default is not None and self._is_broken and not is_broken:
             await self._tell(snapshot, default, "GlassWhole", "People need signatures again.")
         self._announced, self._is_broken = glass, is_broken
 
-    async def _tell(self, snapshot: Snapshot, default: ProtectedEnvironment, reason: str, words: str, *command: str) -> None:
+    async def _tell(
+        self,
+        snapshot: Snapshot,
+        default: ProtectedEnvironment,
+        reason: str,
+        words: str,
+        *command: str,
+    ) -> None:
         sentence = " ".join([words, *command])
         record(self._records, self._clock, glass={"state": reason, "what": sentence})
-        self._everybody(News(f"{_TITLES[reason]} on {harmless(snapshot.cluster.name)}", "\n".join([harmless(words), *command])))
-        about = Target(GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid)
-        await self._notices.tell(Notice("ProtectedEnvironment", about, reason, sentence, warning=True))
+        self._everybody(
+            News(
+                f"{_TITLES[reason]} on {harmless(snapshot.cluster.name)}",
+                "\n".join([harmless(words), *command]),
+            )
+        )
+        about = Target(
+            GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid
+        )
+        await self._notices.tell(
+            Notice("ProtectedEnvironment", about, reason, sentence, warning=True)
+        )
 
 
 def glass_condition(default: ProtectedEnvironment, now: datetime) -> Condition:
     glass = default.glass
     if glass is not None and now < glass.since:
-        return Condition("GlassBroken", holds=False, reason="Announced", message=f"{describe(glass)}.")
+        return Condition(
+            "GlassBroken", holds=False, reason="Announced", message=f"{describe(glass)}."
+        )
     if glass is not None and now < glass.since + GLASS_LASTS:
         return Condition("GlassBroken", holds=True, reason="Broken", message=f"{describe(glass)}.")
     return Condition("GlassBroken", holds=False, reason="Whole", message="Signatures are required.")

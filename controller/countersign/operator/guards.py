@@ -142,17 +142,33 @@ class CompiledGuards:
             older_webhooks=older,
             sleeps=bool(text(system, "metadata", "labels", "gardener.cloud/purpose")),
             # Never the cluster's own controllers, nor ours, whatever label somebody sets.
-            agents_only=tuple(sorted(name for name in agents_only if name != self._namespace and not name.startswith("kube-"))),
+            agents_only=tuple(
+                sorted(
+                    name
+                    for name in agents_only
+                    if name != self._namespace and not name.startswith("kube-")
+                )
+            ),
         )
         if self._last is None and await configuration_is_older(self._api):
             # Policies hold each rule until the webhook is asked about it, also the rules that leave
             # a policy which stays.
-            await self._keeper.put_in_force(guards(replace(site, older_webhooks=True), identities, environments, reviewers, strength))
+            await self._keeper.put_in_force(
+                guards(
+                    replace(site, older_webhooks=True),
+                    identities,
+                    environments,
+                    reviewers,
+                    strength,
+                )
+            )
         key = (site, tuple(identities), tuple(environments), tuple(reviewers), strength)
         if self._last is None or self._last[0] != key:
             # With thousands of identities this takes a tenth of a second. In a thread: a repair
             # does not wait for it.
-            made = await asyncio.to_thread(guards, site, identities, environments, reviewers, strength)
+            made = await asyncio.to_thread(
+                guards, site, identities, environments, reviewers, strength
+            )
             self._last = (key, made, deal(identities, agents_only=site.agents_only).left_out)
         _, made, left_out = self._last
         self.site = site
@@ -164,7 +180,10 @@ class CompiledGuards:
         server brings it.
         """
         listed = await self._api.get(f"/apis/{API}")
-        return any(text(resource, "name") == "mutatingadmissionpolicies" for resource in items(listed, "resources"))
+        return any(
+            text(resource, "name") == "mutatingadmissionpolicies"
+            for resource in items(listed, "resources")
+        )
 
     async def _served(self, kinds: Collection[str]) -> Mapping[str, str]:
         """Those of the kinds that the API server knows, in their order, by `group/version/Kind`.
@@ -180,7 +199,9 @@ class CompiledGuards:
                 try:
                     listed = items(await self._api.get(f"/apis/{served_in}"), "resources")
                 except ApiError as error:  # somebody's own API server is down
-                    _log.warning("cannot see whether objects of %s may own namespaces: %s", served_in, error)
+                    _log.warning(
+                        "cannot see whether objects of %s may own namespaces: %s", served_in, error
+                    )
                     continue
                 for name in {text(resource, "kind") for resource in listed}:
                     if (kind := f"{text(group, 'name')}/{name}") in kinds:

@@ -28,7 +28,16 @@ _MOST_NAMED: Final = 1000  # agents in the ConfigMap REACH
 class Room:
     """Call `hear` for each event on the ConfigMaps at `path`. `size`: of the store, in bytes."""
 
-    def __init__(self, api: Api, clock: Clock, watches: Following, objects: KeptObjects, *, namespace: str, size: int) -> None:
+    def __init__(
+        self,
+        api: Api,
+        clock: Clock,
+        watches: Following,
+        objects: KeptObjects,
+        *,
+        namespace: str,
+        size: int,
+    ) -> None:
         self._api = api
         self._clock = clock
         self._watches = watches
@@ -53,7 +62,9 @@ class Room:
         """
         if signed := signed_in(record.told, unused=record.unused):
             self._watches.check([self.path])
-            await for_each([each for each in self._entries.values() if signed.touches(each)], self._delete)
+            await for_each(
+                [each for each in self._entries.values() if signed.touches(each)], self._delete
+            )
 
     async def reconcile(self, _snapshot: Snapshot) -> datetime | None:
         """Raises CountersignError."""
@@ -63,7 +74,12 @@ class Room:
             return None
         entries = self._with_records()
         over = [entry for entry, record in entries if not record and entry.until <= now]
-        pushed = list(giving_way(((entry, record) for entry, record in entries if record or entry.until > now), self._size))
+        pushed = list(
+            giving_way(
+                ((entry, record) for entry, record in entries if record or entry.until > now),
+                self._size,
+            )
+        )
         if pushed:
             await self._note_reach(pushed)
         await for_each([*pushed, *((entry, "") for entry in over)][:_AT_ONCE], self._push_out)
@@ -80,7 +96,11 @@ class Room:
                     by_uid[uid].append((name, signed))
 
         def record_of(entry: Entry) -> str:
-            near = (each for uid in (entry.uid, entry.namespace_uid, *entry.owners) for each in by_uid.get(uid, ()))
+            near = (
+                each
+                for uid in (entry.uid, entry.namespace_uid, *entry.owners)
+                for each in by_uid.get(uid, ())
+            )
             return next((name for name, signed in near if signed.has(entry)), "")
 
         return [(entry, record_of(entry)) for entry in self._entries.values()]
@@ -98,7 +118,12 @@ class Room:
                 await self._api.delete(f"{self._root}/secrets/{entry.name}")
         bare = entry._replace(size=0, sealed=False, lost="the history had no room for it")
         with suppress(NotFoundError):
-            self.hear("MODIFIED", await self._api.patch(f"{self.path}/{entry.name}", {"metadata": bare.metadata(), "binaryData": None}))
+            self.hear(
+                "MODIFIED",
+                await self._api.patch(
+                    f"{self.path}/{entry.name}", {"metadata": bare.metadata(), "binaryData": None}
+                ),
+            )
 
     async def _delete(self, entry: Entry) -> None:
         with suppress(NotFoundError):
@@ -109,9 +134,16 @@ class Room:
         try:
             found = await self._api.get(f"{self.path}/{REACH}")
         except NotFoundError:
-            found = await self._api.create(self.path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REACH}})
+            found = await self._api.create(
+                self.path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REACH}}
+            )
         reach: Json = parse(text(found, "data", REACH) or "{}")
         for entry, pool in pushed:
-            reach.setdefault(pool, {})[entry.by] = max(text(reach, pool, entry.by), render_time(entry.at))
-        newest = {pool: dict(sorted(times.items(), key=lambda each: each[1])[-_MOST_NAMED:]) for pool, times in reach.items()}
+            reach.setdefault(pool, {})[entry.by] = max(
+                text(reach, pool, entry.by), render_time(entry.at)
+            )
+        newest = {
+            pool: dict(sorted(times.items(), key=lambda each: each[1])[-_MOST_NAMED:])
+            for pool, times in reach.items()
+        }
         await self._api.patch(f"{self.path}/{REACH}", {"data": {REACH: canonical(newest)}})

@@ -15,7 +15,13 @@ from countersign.kube.document import Json, JsonObject, items, text
 from countersign.kube.errors import UnableError
 from countersign.kube.owner import ChartRole
 from countersign.operator.kept_objects import Following, KeptObjects
-from countersign.policies.history import SignedAway, discarding_entry, history_configuration, keeping_entries, path_for
+from countersign.policies.history import (
+    SignedAway,
+    discarding_entry,
+    history_configuration,
+    keeping_entries,
+    path_for,
+)
 from countersign.policies.objects import Site, root_of
 from countersign.policies.shards import Shard, deal
 from countersign.resources.guarded_kinds import NAMESPACES
@@ -62,7 +68,9 @@ class Shown:
         """
         if self._keeps and self._fault and record not in self._since:
             raise UnableError(self._fault)
-        return not self._keeps or (record in self._since and self._clock.monotonic() >= self._since[record] + _LEARNING)
+        return not self._keeps or (
+            record in self._since and self._clock.monotonic() >= self._since[record] + _LEARNING
+        )
 
     def _hear(self, event: str, document: JsonObject) -> None:
         if text(document, "metadata", "name") == NAME and (
@@ -79,17 +87,32 @@ class Shown:
             return now + timedelta(seconds=0.5)
         records, signed = self._signed_away(snapshot, now)
         holds_people = any(
-            each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS for each in snapshot.environments.values()
+            each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
+            for each in snapshot.environments.values()
         )
-        if self._groups is None or now - self._groups[0] >= _LOOK_EVERY or not records <= self._since.keys():
-            self._groups = (now, [text(each, "name") for each in items(await self._api.get("/apis"), "groups")])
+        if (
+            self._groups is None
+            or now - self._groups[0] >= _LOOK_EVERY
+            or not records <= self._since.keys()
+        ):
+            self._groups = (
+                now,
+                [text(each, "name") for each in items(await self._api.get("/apis"), "groups")],
+            )
         if self._dealt[0] != (agents := (tuple(snapshot.identities.values()), site.agents_only)):
             self._dealt = (agents, deal(agents[0], agents_only=site.agents_only).shards)
         if not (path := path_for(snapshot, site.namespace)):
-            self._fault, self._since = f"the namespace {store_of(site.namespace)} is missing: `helm upgrade` creates it", {}
+            self._fault, self._since = (
+                f"the namespace {store_of(site.namespace)} is missing: `helm upgrade` creates it",
+                {},
+            )
             raise UnableError(self._fault)
         entries = (
-            keeping_entries(site, self._dealt[1], self._groups[1], signed, path=path, holds_people=holds_people) if self._keeps else []
+            keeping_entries(
+                site, self._dealt[1], self._groups[1], signed, path=path, holds_people=holds_people
+            )
+            if self._keeps
+            else []
         )
         entries += [discarding_entry(site)] if holds_people else []
         if entries != self._written.get("webhooks"):
@@ -98,14 +121,19 @@ class Shown:
             except ApiError as error:
                 self._fault = f"the webhook configuration {NAME} cannot be written: {error}"
                 raise
-        self._fault, self._since = "", {name: self._since.get(name, self._clock.monotonic()) for name in records}
+        self._fault, self._since = (
+            "",
+            {name: self._since.get(name, self._clock.monotonic()) for name in records},
+        )
         return None
 
     async def _write(self, site: Site, entries: list[Json]) -> None:
         # The configuration goes with its ClusterRole, and that one with the operator's, like every
         # guard.
         owned = {"metadata": {"ownerReferences": await ChartRole(self._api).references()}}
-        owner = await self._api.patch(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned)
+        owner = await self._api.patch(
+            f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned
+        )
         wanted = history_configuration(site, text(owner, "metadata", "uid"), entries)
         try:
             answer = await self._api.patch(f"{_ROOT}/{NAME}", wanted)
@@ -113,22 +141,38 @@ class Shown:
             answer = await self._api.create(_ROOT, wanted)
         if list(items(answer, "webhooks")) != entries:
             self._since = {}
-            raise ApiError(0, f"A mutating policy changes the webhook configuration {NAME}: remove that.")
+            raise ApiError(
+                0, f"A mutating policy changes the webhook configuration {NAME}: remove that."
+            )
         self._written = wanted
 
     def _signed_away(self, snapshot: Snapshot, now: datetime) -> tuple[set[str], SignedAway]:
         """The records whose deletions may begin or are under way, and what they delete."""
         records, namespaces, owners, around = (set[str]() for _ in range(4))
-        by_uid = {each.meta.uid: each.meta for each in snapshot.namespaces.values()} if self._objects.records else {}
+        by_uid = (
+            {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
+            if self._objects.records
+            else {}
+        )
         for name, record in self._objects.records.items():
             if (signed := signed_in(record.told, unused=record.unused)) is None:
                 continue
-            may_begin = not (record.unused or record.revoked or record.undo) and now <= signed.usable
+            may_begin = (
+                not (record.unused or record.revoked or record.undo) and now <= signed.usable
+            )
             namespaces |= {
-                by_uid[uid].name for uid in signed.uids if uid in by_uid and (may_begin or (by_uid[uid].deleting and not record.unused))
+                by_uid[uid].name
+                for uid in signed.uids
+                if uid in by_uid and (may_begin or (by_uid[uid].deleting and not record.unused))
             }
-            kind = GroupResource(text(record.told, "target", "group"), text(record.told, "target", "resource"))
-            if now <= signed.usable + _COLLECTING and kind != NAMESPACES and takes_others_along(kind):
+            kind = GroupResource(
+                text(record.told, "target", "group"), text(record.told, "target", "resource")
+            )
+            if (
+                now <= signed.usable + _COLLECTING
+                and kind != NAMESPACES
+                and takes_others_along(kind)
+            ):
                 owners.add(text(record.told, "target", "uid"))
                 around.add(text(record.told, "target", "namespace"))
             if may_begin:

@@ -19,8 +19,22 @@ from countersign.kube.api import Api
 from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.kube.times import render_time
-from countersign.operator.usage import Surroundings, Usage, door_of, of_a_cron_job, of_a_route, runner_of
-from countersign.resources.guarded_kinds import NAMESPACES, NOTED, RUNNING, SERVICES, SETTINGS, fixed_losses
+from countersign.operator.usage import (
+    Surroundings,
+    Usage,
+    door_of,
+    of_a_cron_job,
+    of_a_route,
+    runner_of,
+)
+from countersign.resources.guarded_kinds import (
+    NAMESPACES,
+    NOTED,
+    RUNNING,
+    SERVICES,
+    SETTINGS,
+    fixed_losses,
+)
 from countersign.resources.names import ANNOTATION_CREATED_BY, PERSON
 from countersign.resources.quantity import bytes_in
 from countersign.resources.types import ChangeRequest, Losses, ProtectFrom, Target
@@ -76,7 +90,12 @@ class ApiImpact:
         """
         if target.kind != NAMESPACES:
             return {}
-        counts = await asyncio.gather(*(self._count(f"{root}/namespaces/{target.name}/{kind}") for kind, root in _COUNTED.items()))
+        counts = await asyncio.gather(
+            *(
+                self._count(f"{root}/namespaces/{target.name}/{kind}")
+                for kind, root in _COUNTED.items()
+            )
+        )
         return {kind: count for kind, count in zip(_COUNTED, counts, strict=True) if count}
 
     async def losses(self, target: Target) -> tuple[str, ...]:
@@ -84,7 +103,11 @@ class ApiImpact:
         fixed = fixed_losses(target)
         if fixed is not None:
             live = await self._live.target(target, timeout=_SECONDS) if fixed != Losses() else None
-            return () if live is None else (await self._with_policy((_claim if target.namespace else _volume)(live)),)
+            return (
+                ()
+                if live is None
+                else (await self._with_policy((_claim if target.namespace else _volume)(live)),)
+            )
         if target.kind == NAMESPACES:
             path = f"/api/v1/namespaces/{target.name}"
             return (
@@ -98,9 +121,13 @@ class ApiImpact:
         if not going:
             return ()
         path = f"/api/v1/namespaces/{target.namespace}" if target.namespace else "/api/v1"
-        named = frozenset(going if not target.namespace else (f"{target.namespace}/{claim}" for claim in going))
+        named = frozenset(
+            going if not target.namespace else (f"{target.namespace}/{claim}" for claim in going)
+        )
         return await self._largest(
-            "claims", f"{path}/persistentvolumeclaims", lambda claim: _claim(claim) if _full_name(claim) in named else None
+            "claims",
+            f"{path}/persistentvolumeclaims",
+            lambda claim: _claim(claim) if _full_name(claim) in named else None,
         )
 
     async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
@@ -109,13 +136,23 @@ class ApiImpact:
         What cannot be read is left out, and reviewers read "not known".
         """
         target = request.target
-        holding = [snapshot.environments[name] for name in request.environments if name in snapshot.environments]
+        holding = [
+            snapshot.environments[name]
+            for name in request.environments
+            if name in snapshot.environments
+        ]
         found: Json = {"at": render_time(now)}
         if target.kind in SETTINGS:
             return found
-        found["protectedFromPeople"] = any(each.protect_from is not ProtectFrom.AGENTS for each in holding)
+        found["protectedFromPeople"] = any(
+            each.protect_from is not ProtectFrom.AGENTS for each in holding
+        )
         try:
-            live = await self._live.target(target, timeout=_SECONDS) if request.operation == "DELETE" or request.is_stop else None
+            live = (
+                await self._live.target(target, timeout=_SECONDS)
+                if request.operation == "DELETE" or request.is_stop
+                else None
+            )
             if live is None or text(live, "metadata", "uid") != target.uid:
                 return found
             found |= _made(target, live)
@@ -125,7 +162,9 @@ class ApiImpact:
             _log.warning("reading whether %s is in use failed: %s", target.name, error)
             return found
         if target.kind == NAMESPACES:
-            found["secrets"] = sorted({name for each in around.runners for name in each.secrets if _NAME.fullmatch(name)})[:_MOST_SECRETS]
+            found["secrets"] = sorted(
+                {name for each in around.runners for name in each.secrets if _NAME.fullmatch(name)}
+            )[:_MOST_SECRETS]
         return {**found, "use": usage.use.value, "inUse": usage.words}
 
     async def _usage(self, target: Target, live: JsonObject, around: Surroundings) -> Usage:
@@ -136,7 +175,11 @@ class ApiImpact:
                 usage = around.claims([target.name])
             case "", "persistentvolumes":
                 is_bound = text(live, "status", "phase") == "Bound"
-                usage = around.claims([text(live, "spec", "claimRef", "name")]) if is_bound else Usage(Use.UNUSED, "not bound to a claim")
+                usage = (
+                    around.claims([text(live, "spec", "claimRef", "name")])
+                    if is_bound
+                    else Usage(Use.UNUSED, "not bound to a claim")
+                )
             case "", "services":
                 usage = around.service(door_of(live))
             case "", "secrets":
@@ -148,8 +191,16 @@ class ApiImpact:
             case _ if target.kind in RUNNING:
                 usage = of_a_route(live)
             case _:  # of other projects' kinds we only see the claims
-                going = (await self._live.losses(target, timeout=_SECONDS)).claims if target.namespace else ()
-                usage = mounted if (mounted := around.claims(going)).use is Use.MOUNTED else Usage(Use.UNKNOWN)
+                going = (
+                    (await self._live.losses(target, timeout=_SECONDS)).claims
+                    if target.namespace
+                    else ()
+                )
+                usage = (
+                    mounted
+                    if (mounted := around.claims(going)).use is Use.MOUNTED
+                    else Usage(Use.UNKNOWN)
+                )
         return usage
 
     async def _surroundings(self, namespace: str) -> Surroundings:
@@ -161,15 +212,23 @@ class ApiImpact:
 
         if not _NAME.fullmatch(namespace):
             return Surroundings((), (), ())
-        runners = [each for plural, kind in _RUNNERS.items() for each in await read(plural, partial(runner_of, kind))]
-        return Surroundings(runners, await read("services", door_of), await read("ingresses", door_of))
+        runners = [
+            each
+            for plural, kind in _RUNNERS.items()
+            for each in await read(plural, partial(runner_of, kind))
+        ]
+        return Surroundings(
+            runners, await read("services", door_of), await read("ingresses", door_of)
+        )
 
     async def _count(self, path: str) -> int:
         page = await self._api.get(path, query={"limit": "1"}, accept=_METADATA)
         remaining = mapping(page, "metadata").get("remainingItemCount")
         return len(items(page, "items")) + (remaining if isinstance(remaining, int) else 0)
 
-    async def _largest(self, words: str, path: str, loss: Callable[[JsonObject], _Loss | None]) -> tuple[str, ...]:
+    async def _largest(
+        self, words: str, path: str, loss: Callable[[JsonObject], _Loss | None]
+    ) -> tuple[str, ...]:
         """The largest losses of one kind. Only a part of the list is in memory at a time."""
         largest: list[_Loss] = []
         count = 0
@@ -186,7 +245,9 @@ class ApiImpact:
         if not volume:
             return words
         try:
-            found = await self._live.target(Target("", "v1", "persistentvolumes", volume), timeout=_SECONDS)
+            found = await self._live.target(
+                Target("", "v1", "persistentvolumes", volume), timeout=_SECONDS
+            )
         except UnableError:
             return words
         return f"{words}{_kept(found or {})}"
@@ -194,7 +255,11 @@ class ApiImpact:
 
 def _place(target: Target, live: JsonObject) -> str:
     """The namespace whose pods could use the target; "" if there is none."""
-    return target.name if target.kind == NAMESPACES else target.namespace or text(live, "spec", "claimRef", "namespace")
+    return (
+        target.name
+        if target.kind == NAMESPACES
+        else target.namespace or text(live, "spec", "claimRef", "namespace")
+    )
 
 
 def _made(target: Target, live: JsonObject) -> Json:
@@ -202,15 +267,28 @@ def _made(target: Target, live: JsonObject) -> Json:
     (policies/makers.py).
     """
     labels, notes = strings(live, "metadata", "labels"), strings(live, "metadata", "annotations")
-    by = notes.get(ANNOTATION_CREATED_BY, "") if target.kind == NAMESPACES else maker(labels, notes) if target.kind in NOTED else ""
-    made = {"madeAt": text(live, "metadata", "creationTimestamp"), "madeBy": by.removeprefix(PERSON)}
+    by = (
+        notes.get(ANNOTATION_CREATED_BY, "")
+        if target.kind == NAMESPACES
+        else maker(labels, notes)
+        if target.kind in NOTED
+        else ""
+    )
+    made = {
+        "madeAt": text(live, "metadata", "creationTimestamp"),
+        "madeBy": by.removeprefix(PERSON),
+    }
     return {field: value for field, value in made.items() if value}
 
 
 def _claim(claim: JsonObject) -> _Loss:
     """A claim without a volume has no size, and no data."""
     size = text(claim, "status", "capacity", "storage")
-    return bytes_in(size), f"claim {_full_name(claim)}, {size or 'no volume yet'}", text(claim, "spec", "volumeName") if size else ""
+    return (
+        bytes_in(size),
+        f"claim {_full_name(claim)}, {size or 'no volume yet'}",
+        text(claim, "spec", "volumeName") if size else "",
+    )
 
 
 def _volume(volume: JsonObject) -> _Loss:
@@ -218,7 +296,11 @@ def _volume(volume: JsonObject) -> _Loss:
     user = f"{text(claim, 'namespace')}/{text(claim, 'name')}"
     # The API server does not check these names.
     known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
-    return bytes_in(size), f"volume {text(volume, 'metadata', 'name')}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}", ""
+    return (
+        bytes_in(size),
+        f"volume {text(volume, 'metadata', 'name')}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}",
+        "",
+    )
 
 
 def _kept(volume: JsonObject) -> str:
@@ -228,8 +310,15 @@ def _kept(volume: JsonObject) -> str:
 def _load_balancer(service: JsonObject) -> _Loss | None:
     if text(service, "spec", "type") != "LoadBalancer":
         return None
-    addresses = [text(each, "ip") or text(each, "hostname") for each in items(service, "status", "loadBalancer", "ingress")[:2]]
-    return len(addresses), f"load balancer {_full_name(service)}, {' and '.join(addresses) or 'no address yet'}", ""
+    addresses = [
+        text(each, "ip") or text(each, "hostname")
+        for each in items(service, "status", "loadBalancer", "ingress")[:2]
+    ]
+    return (
+        len(addresses),
+        f"load balancer {_full_name(service)}, {' and '.join(addresses) or 'no address yet'}",
+        "",
+    )
 
 
 def _full_name(document: JsonObject) -> str:

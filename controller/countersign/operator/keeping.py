@@ -44,7 +44,15 @@ class History:
 
 
 class KeptDeletions:
-    def __init__(self, api: Api, clock: Clock, live: LiveLook, statuses: Statuses, objects: KeptObjects, history: History) -> None:
+    def __init__(
+        self,
+        api: Api,
+        clock: Clock,
+        live: LiveLook,
+        statuses: Statuses,
+        objects: KeptObjects,
+        history: History,
+    ) -> None:
         self._api = api
         self._clock = clock
         self._live = live
@@ -55,7 +63,9 @@ class KeptDeletions:
         self._own = OwnVolumes(clock, live, objects)
         self._afterwards = Afterwards(api, clock, live, statuses, objects, history.erase)
 
-    async def planned(self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]) -> str:
+    async def planned(
+        self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
+    ) -> str:
         """A sentence for reviewers that says what would be kept. Raises CountersignError."""
         self._objects.check()
         span, target = kept_for(request, snapshot), request.target
@@ -63,7 +73,9 @@ class KeptDeletions:
             return "Lost for good: all that Countersign keeps under this name. Nobody can undo it then."
         lost = [*balancers(losses), *await unkept(self._api, self._objects.volumes, target)]
         if span:
-            lost += await not_in_history(self._api, target, keeps=self._history.keeps, secrets=self._history.secrets)
+            lost += await not_in_history(
+                self._api, target, keeps=self._history.keeps, secrets=self._history.secrets
+            )
         when = f"for {render_duration(span)} after the deletion" if span else ""
         return sentence(when, self._in_history(target), await self._going(request), lost)
 
@@ -72,9 +84,15 @@ class KeptDeletions:
 
     def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the deletion may begin, once `keep` has returned. Raises UnableError."""
-        if not kept_for(request, snapshot) or not self._in_history(request.target) or self._objects.is_ours(request.target):
+        if (
+            not kept_for(request, snapshot)
+            or not self._in_history(request.target)
+            or self._objects.is_ours(request.target)
+        ):
             return True
-        return not takes_others_along(request.target.kind) or self._history.follows(request.meta.name)
+        return not takes_others_along(request.target.kind) or self._history.follows(
+            request.meta.name
+        )
 
     async def keep(
         self,
@@ -109,18 +127,44 @@ class KeptDeletions:
             or "history" not in record.told
             or not {each.name for each in going} <= listed
         ):
-            owned = [each.meta.uid for each in snapshot.namespaces.values() if request.target.uid in each.owners]
+            owned = [
+                each.meta.uid
+                for each in snapshot.namespaces.values()
+                if request.target.uid in each.owners
+            ]
             # Clocks differ, too.
-            since, usable = (request.meta.created or self._clock.now()) - IN_FLIGHT, usable_until + IN_FLIGHT
-            history = {"uids": [request.target.uid, *owned], "since": render_time(since), "usable": render_time(usable)}
-            await self._write(request, {"signers": list(signers), "until": render_time(until), "history": history}, record, going)
+            since, usable = (
+                (request.meta.created or self._clock.now()) - IN_FLIGHT,
+                usable_until + IN_FLIGHT,
+            )
+            history = {
+                "uids": [request.target.uid, *owned],
+                "since": render_time(since),
+                "usable": render_time(usable),
+            }
+            await self._write(
+                request,
+                {"signers": list(signers), "until": render_time(until), "history": history},
+                record,
+                going,
+            )
         await for_each(
-            [each for each in going if self._must_take(each, name, until)], lambda volume: self._objects.take(volume, name, until)
+            [each for each in going if self._must_take(each, name, until)],
+            lambda volume: self._objects.take(volume, name, until),
         )
-        kept = [each for each in self._objects.volumes.values() if each in going or (each.mark and each.mark.record == name)]
+        kept = [
+            each
+            for each in self._objects.volumes.values()
+            if each in going or (each.mark and each.mark.record == name)
+        ]
         _, _, lost = planned.partition(" Lost for good: ")
         lost_for_good = [lost.removesuffix(".")] if lost else balancers(losses)
-        return sentence(f"until {until.date().isoformat()}", self._in_history(request.target), kept, lost_for_good)
+        return sentence(
+            f"until {until.date().isoformat()}",
+            self._in_history(request.target),
+            kept,
+            lost_for_good,
+        )
 
     def has(self, request: ChangeRequest) -> bool:
         """Whether the data of a deletion is kept now: there is a record, and all its volumes are on
@@ -128,12 +172,19 @@ class KeptDeletions:
         """
         self._objects.check()
         record = self._objects.records.get(request.meta.name)
-        volumes = [self._objects.volumes.get(each.name) for each in record.volumes] if record else []
-        return record is not None and all(volume is not None and volume.policy == RETAIN for volume in volumes)
+        volumes = (
+            [self._objects.volumes.get(each.name) for each in record.volumes] if record else []
+        )
+        return record is not None and all(
+            volume is not None and volume.policy == RETAIN for volume in volumes
+        )
 
     async def _going(self, request: ChangeRequest) -> list[Volume]:
         """The volumes whose claims would be deleted with the target. Raises CountersignError."""
-        target, held = request.target, [each for each in self._objects.volumes.values() if each.is_held]
+        target, held = (
+            request.target,
+            [each for each in self._objects.volumes.values() if each.is_held],
+        )
         if target.kind == NAMESPACES:
             return [each for each in held if each.namespace == target.name]
         if target.kind == CLAIMS:
@@ -144,29 +195,49 @@ class KeptDeletions:
         looked, claims = self._owned.get(request.meta.name, (now - _OWNERS_EVERY, frozenset[str]()))
         if now - looked >= _OWNERS_EVERY:
             found = (await self._live.losses(target, timeout=_SECONDS)).claims
-            claims = frozenset(f"{target.namespace}/{claim}" if target.namespace else claim for claim in found)
+            claims = frozenset(
+                f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
+            )
             self._owned[request.meta.name] = (now, claims)
         return [each for each in held if each.user in claims]
 
-    async def _write(self, request: ChangeRequest, terms: Json, record: KeptRecord | None, going: Sequence[Volume]) -> None:
+    async def _write(
+        self,
+        request: ChangeRequest,
+        terms: Json,
+        record: KeptRecord | None,
+        going: Sequence[Volume],
+    ) -> None:
         """Write the record, or add to it."""
-        name, target, uids = request.meta.name, request.target, {each.uid_of_claim for each in going}
+        name, target, uids = (
+            request.meta.name,
+            request.target,
+            {each.uid_of_claim for each in going},
+        )
         claims = [
             claim
             for namespace in sorted({each.namespace for each in going})
-            async for part in self._api.parts(f"/api/v1/namespaces/{namespace}/{CLAIMS.resource}", timeout=_SECONDS)
+            async for part in self._api.parts(
+                f"/api/v1/namespaces/{namespace}/{CLAIMS.resource}", timeout=_SECONDS
+            )
             for claim in part.objects
-            if text(claim, "metadata", "uid") in uids and (target.kind == CLAIMS or not is_scratch(claim))
+            if text(claim, "metadata", "uid") in uids
+            and (target.kind == CLAIMS or not is_scratch(claim))
         ]
         listed = {each.name: _as_json(each) for each in (record.volumes if record else ())}
         said = {
             "request": name,
-            "target": {member: getattr(target, member) for member in ("group", "resource", "namespace", "name", "uid")},
+            "target": {
+                member: getattr(target, member)
+                for member in ("group", "resource", "namespace", "name", "uid")
+            },
             "requester": request.requester.username,
             "approved": render_time(self._clock.now()),
             "volumes": list((listed | {each.name: held_as(each) for each in going}).values()),
             # Only an older plugin shows it.
-            "notCopied": ["everything but claims: a newer kubectl countersign brings the rest back"],
+            "notCopied": [
+                "everything but claims: a newer kubectl countersign brings the rest back"
+            ],
             **terms,
         }
         await self._objects.write(name, said, claims, request.environments)
@@ -183,12 +254,19 @@ class KeptDeletions:
         if volume.mark.record == record:
             return volume.mark.until < until
         ours, other = (self._objects.records.get(name) for name in (record, volume.mark.record))
-        return ours is None or other is None or other.is_own_work or (other.approved, other.name) < (ours.approved, ours.name)
+        return (
+            ours is None
+            or other is None
+            or other.is_own_work
+            or (other.approved, other.name) < (ours.approved, ours.name)
+        )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Process all records and kept volumes. Raises CountersignError."""
         self._objects.check()
-        self._owned = {name: owned for name, owned in self._owned.items() if name in snapshot.requests}
+        self._owned = {
+            name: owned for name, owned in self._owned.items() if name in snapshot.requests
+        }
         try:
             await self._own.keep(snapshot, self._afterwards.is_paused)
         finally:

@@ -56,7 +56,10 @@ class Afterwards:
 
     def is_paused(self, record: str) -> bool:
         """Whether people have just discarded this record."""
-        return record in self._discarded and self._clock.now() - self._discarded[record] < _AFTER_DISCARD
+        return (
+            record in self._discarded
+            and self._clock.now() - self._discarded[record] < _AFTER_DISCARD
+        )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Process all records and kept volumes. Raises the last ApiError at the end."""
@@ -76,12 +79,19 @@ class Afterwards:
         if failed is not None:
             raise failed
 
-    async def _settle(self, name: str, volumes: list[Volume], request: ChangeRequest | None) -> None:
+    async def _settle(
+        self, name: str, volumes: list[Volume], request: ChangeRequest | None
+    ) -> None:
         record, now = self._objects.records.get(name), self._clock.now()
         # If somebody has deleted the record, the marks on the volumes still have what is needed.
         until = record.until if record else max(each.mark.until for each in volumes if each.mark)
         if record and request and (record.undo or record.revoked):
-            ended = Condition(UNDONE, holds=True, reason=UNDONE, message="People have undone it. Its signatures count no more.")
+            ended = Condition(
+                UNDONE,
+                holds=True,
+                reason=UNDONE,
+                message="People have undone it. Its signatures count no more.",
+            )
             await self._statuses.report(Report("changerequests", request.meta, (ended,), {}))
         if record and record.undo and not record.undone:
             until += _WHILE_UNDOING
@@ -96,10 +106,14 @@ class Afterwards:
         elif record and record.undo:
             if not record.undone:
                 await self._bring_back(record, request, now)
-        elif request and not (record and record.unused) and await self._was_never_made(request, now):
+        elif (
+            request and not (record and record.unused) and await self._was_never_made(request, now)
+        ):
             await self._give_up(record, request, volumes)
 
-    async def _give_up(self, record: KeptRecord | None, request: ChangeRequest, volumes: Sequence[Volume]) -> None:
+    async def _give_up(
+        self, record: KeptRecord | None, request: ChangeRequest, volumes: Sequence[Volume]
+    ) -> None:
         """Stop keeping the volumes that nobody has deleted.
 
         The record of a namespace stays: its signature also covered what is in it.
@@ -118,9 +132,16 @@ class Afterwards:
         """One record no longer keeps the volume. If another one still does, that one gets it."""
         mark, now = volume.mark, self._clock.now()
         for other in self._objects.records.values():
-            keeps = mark and other.name != mark.record and now < other.until and not (other.discard or other.unused)
+            keeps = (
+                mark
+                and other.name != mark.record
+                and now < other.until
+                and not (other.discard or other.unused)
+            )
             if mark and keeps and any(each.name == volume.name for each in other.volumes):
-                await self._objects.patch(volume, {}, replace(mark, record=other.name, until=other.until))
+                await self._objects.patch(
+                    volume, {}, replace(mark, record=other.name, until=other.until)
+                )
                 return
         await self._let_go(volume)
 
@@ -129,7 +150,9 @@ class Afterwards:
         is unclear: deleting a namespace takes a while, and people may reject the request during
         that time.
         """
-        outcome = text(self._statuses.current("changerequests", request.meta.name, request.meta.uid), "outcome")
+        outcome = text(
+            self._statuses.current("changerequests", request.meta.name, request.meta.uid), "outcome"
+        )
         if outcome not in _NEVER_MADE:
             self._over.pop(request.meta.name, None)
             return False
@@ -149,9 +172,13 @@ class Afterwards:
             live = await self._live.target(target, timeout=_SECONDS)
         except UnableError:
             return False
-        return text(live, "metadata", "uid") == target.uid and not text(live, "metadata", "deletionTimestamp")
+        return text(live, "metadata", "uid") == target.uid and not text(
+            live, "metadata", "deletionTimestamp"
+        )
 
-    async def _bring_back(self, record: KeptRecord, request: ChangeRequest | None, now: datetime) -> None:
+    async def _bring_back(
+        self, record: KeptRecord, request: ChangeRequest | None, now: datetime
+    ) -> None:
         """Free the volumes for new claims with the old names.
 
         Only the namespaces that people have named by UID get the data.
@@ -161,7 +188,11 @@ class Afterwards:
         allowed = {namespace: await self._is_named(namespace, record) for namespace in namespaces}
         for held in record.volumes:
             volume = self._objects.volumes.get(held.name)
-            if volume is None or volume.user != held.claim or self._has_moved_on(volume, held, record):
+            if (
+                volume is None
+                or volume.user != held.claim
+                or self._has_moved_on(volume, held, record)
+            ):
                 continue
             mark = volume.mark
             if mark and volume.uid_of_claim:
@@ -185,22 +216,37 @@ class Afterwards:
                 and allowed[volume.namespace]
                 and (volume.uid_of_claim == held.uid or not await self._stands(volume.claimed_by))
             ):
-                await self._objects.patch(volume, {"claimRef": {"uid": None, "resourceVersion": None}}, mark, version=volume.version)
+                await self._objects.patch(
+                    volume,
+                    {"claimRef": {"uid": None, "resourceVersion": None}},
+                    mark,
+                    version=volume.version,
+                )
         if not left:
             await self._objects.note(record, ANNOTATION_UNDONE, now)
             await self._tell(request, f"Brought back at {render_time(now)}.")
 
     def _has_moved_on(self, volume: Volume, held: Held, record: KeptRecord) -> bool:
         """Whether the volume came back, and was signed away again."""
-        later = (other for other in self._objects.records.values() if other.approved > record.approved and not other.unused)
-        return any(each.name == volume.name and each.uid != held.uid for other in later for each in other.volumes)
+        later = (
+            other
+            for other in self._objects.records.values()
+            if other.approved > record.approved and not other.unused
+        )
+        return any(
+            each.name == volume.name and each.uid != held.uid
+            for other in later
+            for each in other.volumes
+        )
 
     async def _is_named(self, namespace: str, record: KeptRecord) -> bool:
         try:
             live = await self._api.get(f"/api/v1/namespaces/{namespace}")
         except NotFoundError:
             return False
-        return text(live, "metadata", "uid") in record.undo and not text(live, "metadata", "deletionTimestamp")
+        return text(live, "metadata", "uid") in record.undo and not text(
+            live, "metadata", "deletionTimestamp"
+        )
 
     async def _let_go(self, volume: Volume) -> None:
         """Give the volume its old policy back.
@@ -231,9 +277,13 @@ class Afterwards:
         for held in record.volumes:
             volume = self._objects.volumes.get(held.name)
             if volume and volume.user == held.claim and not (volume.uid_of_claim or volume.mark):
-                await self._objects.patch(volume, {"claimRef": {"uid": held.uid}}, None, version=volume.version)
+                await self._objects.patch(
+                    volume, {"claimRef": {"uid": held.uid}}, None, version=volume.version
+                )
 
-    async def _end(self, record: KeptRecord | None, request: ChangeRequest | None, said: str) -> None:
+    async def _end(
+        self, record: KeptRecord | None, request: ChangeRequest | None, said: str
+    ) -> None:
         if record is not None:
             if record.undo:
                 await self._lock(record)

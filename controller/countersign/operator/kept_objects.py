@@ -17,8 +17,21 @@ from countersign.history.manifests import manifest
 from countersign.kube.api import Api, ConflictError, NotFoundError
 from countersign.kube.document import Json, JsonObject, canonical, parse, text
 from countersign.kube.times import render_time
-from countersign.resources.kept import OBJECTS, RETAIN, KeptMark, KeptRecord, Volume, parse_record, parse_volume
-from countersign.resources.names import ANNOTATION_ENVIRONMENTS, ANNOTATION_KEPT, ANNOTATION_UNUSED, LABEL_KEPT
+from countersign.resources.kept import (
+    OBJECTS,
+    RETAIN,
+    KeptMark,
+    KeptRecord,
+    Volume,
+    parse_record,
+    parse_volume,
+)
+from countersign.resources.names import (
+    ANNOTATION_ENVIRONMENTS,
+    ANNOTATION_KEPT,
+    ANNOTATION_UNUSED,
+    LABEL_KEPT,
+)
 from countersign.resources.types import Target
 
 _log = logging.getLogger(__name__)
@@ -41,7 +54,9 @@ class Following(Protocol):
 class KeptObjects:
     """`volumes` has all of the cluster, `records` only ours, each by name."""
 
-    def __init__(self, api: Api, watches: Following, *, namespace: str, wake: Callable[[], object]) -> None:
+    def __init__(
+        self, api: Api, watches: Following, *, namespace: str, wake: Callable[[], object]
+    ) -> None:
         """`namespace`: Countersign's own, which has the records.
 
         `wake` is called when a record or a kept volume changes.
@@ -65,7 +80,9 @@ class KeptObjects:
         or all of these.
         """
         ours = (self._namespace, store_of(self._namespace))
-        return (target.resource == "configmaps" and target.namespace in ours) or (target.resource == "namespaces" and target.name in ours)
+        return (target.resource == "configmaps" and target.namespace in ours) or (
+            target.resource == "namespaces" and target.name in ours
+        )
 
     def _hear_volume(self, event: str, document: JsonObject) -> None:
         name = text(document, "metadata", "name")
@@ -74,7 +91,11 @@ class KeptObjects:
             self.volumes.pop(name, None)
         else:
             volume = parse_volume(document)
-            if before is not None and before.uid == volume.uid and _number(before.version) > _number(volume.version):
+            if (
+                before is not None
+                and before.uid == volume.uid
+                and _number(before.version) > _number(volume.version)
+            ):
                 return  # the watch is behind the answer to our own write
             self.volumes[name] = volume
             if volume.is_held and volume != before:
@@ -91,7 +112,9 @@ class KeptObjects:
             self.records[name] = record
         self._wake()
 
-    async def patch(self, volume: Volume, spec: Json, mark: KeptMark | None, *, version: str = "") -> None:
+    async def patch(
+        self, volume: Volume, spec: Json, mark: KeptMark | None, *, version: str = ""
+    ) -> None:
         """Change the spec and the mark of a volume.
 
         `mark`: the new mark; None removes it. Raises ApiError.
@@ -103,7 +126,10 @@ class KeptObjects:
             **({"resourceVersion": version} if version else {}),
         }
         try:
-            answer = await self._api.patch(f"{_VOLUMES}/{volume.name}", {"metadata": metadata, **({"spec": spec} if spec else {})})
+            answer = await self._api.patch(
+                f"{_VOLUMES}/{volume.name}",
+                {"metadata": metadata, **({"spec": spec} if spec else {})},
+            )
         except NotFoundError:
             self.volumes.pop(volume.name, None)
             return
@@ -117,24 +143,44 @@ class KeptObjects:
         policy = volume.policy
         if volume.mark:
             policy, until = volume.mark.policy, max(until, volume.mark.until)
-        mark = KeptMark(volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until, maker)
-        await self.patch(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version)
+        mark = KeptMark(
+            volume.namespace, volume.claim, volume.uid_of_claim, policy, record, until, maker
+        )
+        await self.patch(
+            volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version
+        )
 
-    async def write(self, name: str, said: Json, claims: Iterable[JsonObject], environments: Iterable[str]) -> None:
+    async def write(
+        self, name: str, said: Json, claims: Iterable[JsonObject], environments: Iterable[str]
+    ) -> None:
         """Write a record. The manifests that it has stay, since their objects may no longer exist.
 
         Raises ApiError.
 
         `claims`: as they are stored. Through them the volumes come back, whoever deletes them.
         """
-        before = text(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS) if name in self.records else ""
-        manifests = [*(parse(gzip.decompress(base64.b64decode(before))) if before else ()), *map(_manifest, claims)]
-        copies = pack(list({(text(each, "kind"), *_place(each)): each for each in manifests}.values()))
+        before = (
+            text(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS)
+            if name in self.records
+            else ""
+        )
+        manifests = [
+            *(parse(gzip.decompress(base64.b64decode(before))) if before else ()),
+            *map(_manifest, claims),
+        ]
+        copies = pack(
+            list({(text(each, "kind"), *_place(each)): each for each in manifests}.values())
+        )
         notes = {ANNOTATION_ENVIRONMENTS: ",".join(environments)}
         body = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": name, "namespace": self._namespace, "labels": {LABEL_KEPT: "true"}, "annotations": notes},
+            "metadata": {
+                "name": name,
+                "namespace": self._namespace,
+                "labels": {LABEL_KEPT: "true"},
+                "annotations": notes,
+            },
             "data": {"record": canonical(said)},
             "binaryData": {OBJECTS: base64.b64encode(copies).decode("ascii")},
         }
@@ -142,14 +188,17 @@ class KeptObjects:
             answer = await self._api.create(self._path, body)
         except ConflictError:
             answer = await self._api.patch(
-                f"{self._path}/{name}", {**body, "metadata": {"annotations": {**notes, ANNOTATION_UNUSED: None}}}
+                f"{self._path}/{name}",
+                {**body, "metadata": {"annotations": {**notes, ANNOTATION_UNUSED: None}}},
             )
         self._hear_record("MODIFIED", answer)
 
     async def note(self, record: KeptRecord, annotation: str, at: datetime) -> None:
         """Raises ApiError."""
         note = {annotation: render_time(at)}
-        answer = await self._api.patch(f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}})
+        answer = await self._api.patch(
+            f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}}
+        )
         self._hear_record("MODIFIED", answer)
 
     async def forget(self, record: KeptRecord) -> None:
@@ -162,7 +211,9 @@ class KeptObjects:
 
 
 def _place(claim: JsonObject) -> Place:
-    return Place("", "v1", CLAIMS, text(claim, "metadata", "namespace"), text(claim, "metadata", "name"))
+    return Place(
+        "", "v1", CLAIMS, text(claim, "metadata", "namespace"), text(claim, "metadata", "name")
+    )
 
 
 def _manifest(claim: JsonObject) -> Json:

@@ -34,19 +34,38 @@ class OwnVolumes:
     async def keep(self, snapshot: Snapshot, is_paused: Callable[[str], bool]) -> None:
         """`is_paused`: whether people have just discarded a record. Raises CountersignError."""
         now, began = self._clock.now(), self._clock.monotonic()
-        bound = [each for each in self._objects.volumes.values() if each.is_held and each.policy != RETAIN]
+        bound = [
+            each
+            for each in self._objects.volumes.values()
+            if each.is_held and each.policy != RETAIN
+        ]
         self._of_nobody &= set(bound)
         for volume in reversed(bound):
-            namespace, name = snapshot.namespaces.get(volume.namespace), OWN_WORK + volume.uid_of_claim
-            if namespace is None or volume.created is None or volume in self._of_nobody or is_paused(name):
+            namespace, name = (
+                snapshot.namespaces.get(volume.namespace),
+                OWN_WORK + volume.uid_of_claim,
+            )
+            if (
+                namespace is None
+                or volume.created is None
+                or volume in self._of_nobody
+                or is_paused(name)
+            ):
                 continue
             covering = snapshot.covering.of(volume.namespace, namespace.labels)
             free, span = own_work_times(covering)
             if span and now <= volume.created + free and self._clock.monotonic() - began < _AT_ONCE:
-                await self._keep(volume, name, volume.created + free + span, [each.meta.name for each in covering])
+                await self._keep(
+                    volume,
+                    name,
+                    volume.created + free + span,
+                    [each.meta.name for each in covering],
+                )
         await self._make_room()
 
-    async def _keep(self, volume: Volume, name: str, until: datetime, environments: list[str]) -> None:
+    async def _keep(
+        self, volume: Volume, name: str, until: datetime, environments: list[str]
+    ) -> None:
         target = volume.claimed_by
         claim = await self._live.target(target, timeout=_SECONDS)
         if claim and not text(claim, "spec", "volumeName"):
@@ -57,7 +76,10 @@ class OwnVolumes:
             self._of_nobody.add(volume)
             return
         said = {
-            "target": {member: getattr(target, member) for member in ("group", "resource", "namespace", "name", "uid")},
+            "target": {
+                member: getattr(target, member)
+                for member in ("group", "resource", "namespace", "name", "uid")
+            },
             "requester": maker.removeprefix(PERSON),
             "signers": [],
             "approved": render_time(self._clock.now()),
@@ -71,9 +93,19 @@ class OwnVolumes:
         released: defaultdict[str, list[tuple[KeptRecord, Volume, str]]] = defaultdict(list)
         for volume in self._objects.volumes.values():
             record = self._objects.records.get(volume.mark.record) if volume.mark else None
-            if volume.mark and record and record.is_own_work and not record.undo and volume.phase == "Released":
-                released[text(record.told, "requester")].append((record, volume, volume.mark.policy))
+            if (
+                volume.mark
+                and record
+                and record.is_own_work
+                and not record.undo
+                and volume.phase == "Released"
+            ):
+                released[text(record.told, "requester")].append(
+                    (record, volume, volume.mark.policy)
+                )
         for kept in released.values():
             for record, volume, policy in sorted(kept, key=lambda each: each[0].approved)[:-_MOST]:
-                await self._objects.patch(volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version)
+                await self._objects.patch(
+                    volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version
+                )
                 await self._objects.forget(record)

@@ -12,7 +12,13 @@ from countersign.history.kinds import RUN_ONCE, UNSEEN_GROUPS
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import items, mapping, text
 from countersign.resources.data_owners import data_of
-from countersign.resources.guarded_kinds import DEFINITIONS, NAMESPACES, RUNNING, SHARED, fixed_losses
+from countersign.resources.guarded_kinds import (
+    DEFINITIONS,
+    NAMESPACES,
+    RUNNING,
+    SHARED,
+    fixed_losses,
+)
 from countersign.resources.kept import RETAIN, Volume
 from countersign.resources.quantity import bytes_in
 from countersign.resources.types import GroupResource, Target
@@ -29,7 +35,11 @@ def sentence(when: str, objects: str, volumes: Sequence[Volume], lost: Iterable[
 
     `when`: for how long it is kept; "" if nothing is kept. `objects`: see `in_history`.
     """
-    disks = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}, {_size(volumes)}" if volumes else ""
+    disks = (
+        f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}, {_size(volumes)}"
+        if volumes
+        else ""
+    )
     gone = [*([disks] if disks and not when else []), *lost]
     what = "; ".join(filter(None, (disks, objects)))
     kept = f"Kept {when}: {what}." if when and what else ""
@@ -41,8 +51,16 @@ def in_history(target: Target, *, secrets: bool) -> str:
     saying.
     """
     if target.kind == NAMESPACES:
-        return "every object in it, with Secrets (not counted)" if secrets else "every object in it but Secrets"
-    is_lost = (target.kind == _SECRETS and not secrets) or str(target.kind) in RUN_ONCE or target.group in UNSEEN_GROUPS
+        return (
+            "every object in it, with Secrets (not counted)"
+            if secrets
+            else "every object in it but Secrets"
+        )
+    is_lost = (
+        (target.kind == _SECRETS and not secrets)
+        or str(target.kind) in RUN_ONCE
+        or target.group in UNSEEN_GROUPS
+    )
     if is_lost or (fixed_losses(target) is not None and target.kind not in SHARED):
         return ""
     return "the object and what it owns" if takes_others_along(target.kind) else "a copy of it"
@@ -59,19 +77,29 @@ async def not_in_history(api: Api, target: Target, *, keeps: bool, secrets: bool
         return lost
     pods = [
         f"Pod {text(pod, 'metadata', 'name')}, which has no controller"
-        async for part in api.parts(f"/api/v1/namespaces/{target.name}/pods", accept=_METADATA, timeout=_SECONDS)
+        async for part in api.parts(
+            f"/api/v1/namespaces/{target.name}/pods", accept=_METADATA, timeout=_SECONDS
+        )
         for pod in part.objects
         if not any(owner.get("controller") for owner in items(pod, "metadata", "ownerReferences"))
     ]
     more = [f"and {len(pods) - _MOST_NAMED} more such Pods"] if len(pods) > _MOST_NAMED else []
     lost += [*pods[:_MOST_NAMED], *more]
-    served = {text(each, "name"): items(each, "versions")[0] for each in items(await api.get("/apis"), "groups") if items(each, "versions")}
+    served = {
+        text(each, "name"): items(each, "versions")[0]
+        for each in items(await api.get("/apis"), "groups")
+        if items(each, "versions")
+    }
     for kind, words in RUN_ONCE.items():
         resource, _, group = kind.partition(".")
         if group in served:
             with suppress(NotFoundError):
                 path = f"/apis/{text(served[group], 'groupVersion')}/namespaces/{target.name}/{resource}"
-                lost += [f"its {words}"] if items(await api.get(path, query={"limit": "1"}, accept=_METADATA), "items") else []
+                lost += (
+                    [f"its {words}"]
+                    if items(await api.get(path, query={"limit": "1"}, accept=_METADATA), "items")
+                    else []
+                )
     return list(dict.fromkeys(lost))
 
 

@@ -46,7 +46,9 @@ class Lease:
     `identity`: POD_PROCESS, different for each process.
     """
 
-    def __init__(self, api: Api, clock: Clock, owner: Owner, *, namespace: str, name: str, identity: str) -> None:
+    def __init__(
+        self, api: Api, clock: Clock, owner: Owner, *, namespace: str, name: str, identity: str
+    ) -> None:
         self._api = api
         self._clock = clock
         self._owner = owner
@@ -77,7 +79,9 @@ class Lease:
             left = RENEW_DEADLINE - (self._clock.monotonic() - renewed)
             if left <= 0:
                 self.held = False
-                raise LeaseLost(f"The lease {self._name} could not be renewed for {RENEW_DEADLINE:.0f} s.")
+                raise LeaseLost(
+                    f"The lease {self._name} could not be renewed for {RENEW_DEADLINE:.0f} s."
+                )
             if await self._try(timeout=left):
                 # The record was written at most 4 s ago (see _try). This process gives up 10 s from
                 # now. Others may take the lease 15 s after the record.
@@ -123,11 +127,17 @@ class Lease:
 
     async def _renew(self, lease: JsonObject, timeout: float) -> bool:
         try:
-            self._written_last = _record_of(await self._api.replace(self._path, self._written(lease), timeout=timeout))
+            self._written_last = _record_of(
+                await self._api.replace(self._path, self._written(lease), timeout=timeout)
+            )
         except ApiError as error:
             if _BY_A_POLICY not in str(error) or not self._is_ours(_record_of(lease)):
                 raise
-            _log.error("the lease %s cannot be renewed, and is kept all the same: remove the policy that refuses it. %s", self._name, error)
+            _log.error(
+                "the lease %s cannot be renewed, and is kept all the same: remove the policy that refuses it. %s",
+                self._name,
+                error,
+            )
         return True
 
     async def _create(self, timeout: float) -> bool:
@@ -139,7 +149,9 @@ class Lease:
         if not references:
             return False
         new = self._written({"metadata": {"ownerReferences": references}})
-        self._written_last = _record_of(await self._api.create(self._collection, new, timeout=timeout))
+        self._written_last = _record_of(
+            await self._api.create(self._collection, new, timeout=timeout)
+        )
         return True
 
     def _may_take(self, lease: JsonObject) -> bool:
@@ -148,7 +160,9 @@ class Lease:
         if record != self._record:
             self._record, self._record_seen = record, now
         duration = mapping(lease, "spec").get("leaseDurationSeconds")
-        has_expired = now - self._record_seen > (duration if isinstance(duration, int) else DURATION)
+        has_expired = now - self._record_seen > (
+            duration if isinstance(duration, int) else DURATION
+        )
         return not record.holder or self._is_ours(record) or has_expired
 
     def _is_ours(self, record: _Record) -> bool:
@@ -156,16 +170,36 @@ class Lease:
 
         So after a crash, the new process need not wait for its own pod's lease.
         """
-        return record == self._written_last or record.holder.partition("_")[0] == self._identity.partition("_")[0]
+        return (
+            record == self._written_last
+            or record.holder.partition("_")[0] == self._identity.partition("_")[0]
+        )
 
-    def _written(self, lease: JsonObject, *, holder: str | None = None, seconds: int = int(DURATION)) -> JsonObject:
+    def _written(
+        self, lease: JsonObject, *, holder: str | None = None, seconds: int = int(DURATION)
+    ) -> JsonObject:
         now = self._clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         spec: dict[str, Any] = {**mapping(lease, "spec")}
         holder = self._identity if holder is None else holder
         if text(spec, "holderIdentity") != holder:
             transitions = spec.get("leaseTransitions")
-            spec |= {"acquireTime": now, "leaseTransitions": transitions + 1 if isinstance(transitions, int) else 0}
+            spec |= {
+                "acquireTime": now,
+                "leaseTransitions": transitions + 1 if isinstance(transitions, int) else 0,
+            }
         spec |= {"holderIdentity": holder, "leaseDurationSeconds": seconds, "renewTime": now}
         kept = mapping(lease, "metadata")
-        metadata = {"name": self._name, **{key: kept[key] for key in ("labels", "ownerReferences", "resourceVersion") if key in kept}}
-        return {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec}
+        metadata = {
+            "name": self._name,
+            **{
+                key: kept[key]
+                for key in ("labels", "ownerReferences", "resourceVersion")
+                if key in kept
+            },
+        }
+        return {
+            "apiVersion": "coordination.k8s.io/v1",
+            "kind": "Lease",
+            "metadata": metadata,
+            "spec": spec,
+        }

@@ -68,7 +68,9 @@ class Kept(Protocol):
     def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the history will see all that goes. Raises UnableError."""
 
-    async def planned(self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]) -> str: ...
+    async def planned(
+        self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
+    ) -> str: ...
 
     async def keep(
         self,
@@ -174,7 +176,10 @@ class Lifecycle:
             self._current.pop(uid, None)
             return
         self._written[digest_written(document)] = self._clock.now()
-        self._current[uid] = (digest_written(document, generation=True), digest_deleted(document, generation=True))
+        self._current[uid] = (
+            digest_written(document, generation=True),
+            digest_deleted(document, generation=True),
+        )
 
     def observe_namespace(self, _event: str, document: JsonObject) -> None:
         """Take an event on a namespace.
@@ -183,7 +188,10 @@ class Lifecycle:
         often.
         """
         name = text(document, "metadata", "name")
-        if any(name == asked for asked, _ in self._asked) and (name, digest := digest_written(document)) in self._asked:
+        if (
+            any(name == asked for asked, _ in self._asked)
+            and (name, digest := digest_written(document)) in self._asked
+        ):
             self._written[digest] = self._clock.now()
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
@@ -193,7 +201,14 @@ class Lifecycle:
         """
         failed: CountersignError | None = None
         now = self._clock.now()
-        oldest = min((request.meta.created for request in snapshot.requests.values() if request.meta.created), default=now)
+        oldest = min(
+            (
+                request.meta.created
+                for request in snapshot.requests.values()
+                if request.meta.created
+            ),
+            default=now,
+        )
         self._written = {digest: seen for digest, seen in self._written.items() if seen >= oldest}
         self._asked = {
             (request.target.name, request.change.new)
@@ -213,12 +228,16 @@ class Lifecycle:
                 _log.warning("the change request %s: %s", name, error)
                 self._rests[name] = _Rest(of, now + _LOOK_EVERY_APPROVED)
                 failed = error
-        self._rests = {name: rest for name, rest in self._rests.items() if name in snapshot.requests}
+        self._rests = {
+            name: rest for name, rest in self._rests.items() if name in snapshot.requests
+        }
         if failed is not None:
             raise failed
         return min((rest.until for rest in self._rests.values()), default=None)
 
-    async def _due(self, snapshot: Snapshot, now: datetime) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
+    async def _due(
+        self, snapshot: Snapshot, now: datetime
+    ) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
         """The requests to process, and what their state depends on.
 
         The newest news comes first: after a restart, thousands of old requests may be waiting. Then
@@ -233,14 +252,19 @@ class Lifecycle:
                 news.append((request, of))
             elif now >= rest.until:
                 waiting.append((rest.until, request, of))
-        return [*news, *((request, of) for _, request, of in sorted(waiting, key=lambda each: each[0]))]
+        return [
+            *news,
+            *((request, of) for _, request, of in sorted(waiting, key=lambda each: each[0])),
+        ]
 
     async def _one(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> datetime:
         """Process one request. Returns when to process it again if nothing changes."""
         before = self._statuses.current("changerequests", request.meta.name, request.meta.uid)
         # The API server sets Pending on a new request.
         outcome = text(before, "outcome") if "message" in before else ""
-        may_wait_again = now < request.expires_at and any(text(each, "reason") == NOT_NEEDED for each in items(before, "conditions"))
+        may_wait_again = now < request.expires_at and any(
+            text(each, "reason") == NOT_NEEDED for each in items(before, "conditions")
+        )
         if outcome in _ENDED and not may_wait_again:
             return await self._clean(request, snapshot, now) or now + _LEFT_ALONE
         why_not = self._needless(request, snapshot, now)
@@ -257,15 +281,30 @@ class Lifecycle:
         else:
             impact = await self._impact_of(request, snapshot, now)
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
-            end, impact = await self._keep(request, state, end, impact, snapshot, was_approved=outcome == Outcome.APPROVED)
+            end, impact = await self._keep(
+                request, state, end, impact, snapshot, was_approved=outcome == Outcome.APPROVED
+            )
         if end is _PREPARING:
             return now + _LOOK_EVERY_APPROVED / 4
         if "review" not in before and "losses" in impact and end.outcome not in _ENDED:
             impact = {**impact, "review": await self._impact.review(request, snapshot, now)}
-        if await self._statuses.report(request_report(request, state, end, impact)) and outcome != end.outcome:
+        if (
+            await self._statuses.report(request_report(request, state, end, impact))
+            and outcome != end.outcome
+        ):
             await self._notices.tell(notice_of(request, end))
-        watched = request.operation == "DELETE" and request.target.kind == NAMESPACES and now - (request.meta.created or now) > _LOOK_EVERY
-        look_again = _LOOK_EVERY_APPROVED if state.tally.quorum_at is not None else _LEFT_ALONE if watched else _LOOK_EVERY
+        watched = (
+            request.operation == "DELETE"
+            and request.target.kind == NAMESPACES
+            and now - (request.meta.created or now) > _LOOK_EVERY
+        )
+        look_again = (
+            _LOOK_EVERY_APPROVED
+            if state.tally.quorum_at is not None
+            else _LEFT_ALONE
+            if watched
+            else _LOOK_EVERY
+        )
         return min(state.tally.usable_until or request.expires_at, now + look_again)
 
     def _needless(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> str:
@@ -279,7 +318,14 @@ class Lifecycle:
         return needless(request, snapshot)
 
     async def _keep(
-        self, request: ChangeRequest, state: Standing, end: End, impact: JsonObject, snapshot: Snapshot, *, was_approved: bool
+        self,
+        request: ChangeRequest,
+        state: Standing,
+        end: End,
+        impact: JsonObject,
+        snapshot: Snapshot,
+        *,
+        was_approved: bool,
     ) -> tuple[End, JsonObject]:
         """Keep the data before the deletion counts as approved.
 
@@ -289,13 +335,18 @@ class Lifecycle:
         if end.outcome is Outcome.APPROVED and usable_until is not None:
             signed = signers(request, state, snapshot)
             try:
-                said = await self._kept.keep(request, signed, usable_until, snapshot, said, items(impact, "losses"))
+                said = await self._kept.keep(
+                    request, signed, usable_until, snapshot, said, items(impact, "losses")
+                )
                 if not was_approved and not self._kept.is_ready(request, snapshot):
                     end = _PREPARING
             except CountersignError as error:
                 _log.warning("keeping the data of %s failed: %s", request.target.name, error)
                 if not was_approved:
-                    end = End(Outcome.PENDING, f"{listed(signed)} signed. Countersign must keep the data first, and that failed: {error}")
+                    end = End(
+                        Outcome.PENDING,
+                        f"{listed(signed)} signed. Countersign must keep the data first, and that failed: {error}",
+                    )
         elif self._kept.has(request):
             pass  # if nobody has made the deletion, the sentence goes with the data
         elif end.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
@@ -304,7 +355,9 @@ class Lifecycle:
             said = said[said.find("Lost for good") :] if "Lost for good" in said else ""
         return end, {**impact, **({"kept": said} if said or "kept" in impact else {})}
 
-    async def _impact_of(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
+    async def _impact_of(
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    ) -> JsonObject:
         """The fields `impact`, `losses` and `kept` of the status, which are computed once.
 
         Empty if the cluster cannot be read now: then try again later.
@@ -319,17 +372,27 @@ class Lifecycle:
             kept = await self._kept.planned(request, snapshot, losses)
         except CountersignError as error:
             self._count_again[request.meta.name] = now + _LOOK_EVERY
-            _log.warning("counting what the deletion of %s would destroy failed: %s", request.target.name, error)
+            _log.warning(
+                "counting what the deletion of %s would destroy failed: %s",
+                request.target.name,
+                error,
+            )
             return {}
         return {"impact": dict(impact), "losses": list(losses), "kept": kept}
 
-    async def _look(self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime) -> Seen:
+    async def _look(
+        self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime
+    ) -> Seen:
         """Find out whether the change was executed.
 
         Watches show namespaces; other targets are read now and then.
         """
         written = self._written.get(request.change.new)
-        if written is not None and request.meta.created is not None and written >= request.meta.created:
+        if (
+            written is not None
+            and request.meta.created is not None
+            and written >= request.meta.created
+        ):
             return Seen(done=True)
         if not self._is_worth_a_look(request, state, snapshot, now):
             return Seen()
@@ -342,18 +405,27 @@ class Lifecycle:
             return Seen()
         return seen_in(live, request)
 
-    def _is_worth_a_look(self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime) -> bool:
+    def _is_worth_a_look(
+        self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime
+    ) -> bool:
         if request.operation == "DELETE" and request.target.kind == NAMESPACES:
             namespace = snapshot.namespaces.get(request.target.name)
             return (
                 namespace is None
                 or namespace.meta.deleting
-                or (namespace.meta.uid, namespace.digest) != (request.target.uid, request.change.old)
+                or (namespace.meta.uid, namespace.digest)
+                != (request.target.uid, request.change.old)
             )
-        last, readable = self._looked.get(request.meta.name, (datetime.min.replace(tzinfo=now.tzinfo), True))
-        return now - last >= (_LOOK_EVERY_APPROVED if state.tally.quorum_at is not None and readable else _LOOK_EVERY)
+        last, readable = self._looked.get(
+            request.meta.name, (datetime.min.replace(tzinfo=now.tzinfo), True)
+        )
+        return now - last >= (
+            _LOOK_EVERY_APPROVED if state.tally.quorum_at is not None and readable else _LOOK_EVERY
+        )
 
-    async def _clean(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> datetime | None:
+    async def _clean(
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    ) -> datetime | None:
         """Delete the request last, so that an interrupted cleanup resumes.
 
         Delete approvals before rejections: without its rejection, a fully signed request would
@@ -370,7 +442,11 @@ class Lifecycle:
         for approval in sorted(approvals, key=lambda each: each.verdict is ReviewerVerdict.REJECT):
             await self._delete("approvals", approval.meta.name, approval.meta.uid)
         await self._delete("changerequests", request.meta.name, request.meta.uid)
-        _log.info("deleted the change request %s, which had ended, and its %d approvals", request.meta.name, len(approvals))
+        _log.info(
+            "deleted the change request %s, which had ended, and its %d approvals",
+            request.meta.name,
+            len(approvals),
+        )
         return None
 
     async def _delete(self, plural: str, name: str, uid: str) -> None:
@@ -393,7 +469,10 @@ def keeps_registration_closed(request: ChangeRequest, snapshot: Snapshot) -> boo
     default = snapshot.default
     if default is not None and default.registration is Registration.CLOSED:
         return False
-    first = min((name for name, each in snapshot.requests.items() if was_approved(each, snapshot)), default="")
+    first = min(
+        (name for name, each in snapshot.requests.items() if was_approved(each, snapshot)),
+        default="",
+    )
     return request.meta.name == first
 
 
@@ -402,5 +481,9 @@ def kept_until(request: ChangeRequest, approvals: Iterable[Approval], keeping: K
     follows a rejection.
     """
     ends = [request.expires_at]
-    ends += [a.meta.created + keeping.cool_off for a in approvals if a.verdict is ReviewerVerdict.REJECT and a.meta.created is not None]
+    ends += [
+        a.meta.created + keeping.cool_off
+        for a in approvals
+        if a.verdict is ReviewerVerdict.REJECT and a.meta.created is not None
+    ]
     return max(ends) + keeping.keep_ended

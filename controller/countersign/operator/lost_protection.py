@@ -12,7 +12,13 @@ from typing import Final
 from countersign.decision import weakening
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS
-from countersign.resources.types import AgentIdentity, Meta, Namespace, ProtectedEnvironment, Reviewer
+from countersign.resources.types import (
+    AgentIdentity,
+    Meta,
+    Namespace,
+    ProtectedEnvironment,
+    Reviewer,
+)
 
 # Characters of the annotation; after a restart, the operator does not know the environments that
 # were cut off.
@@ -52,7 +58,10 @@ class Left:
         if self.before is None:
             return "its labels changed while the operator was not running"
         keys = sorted(key for key in self.selecting if self.before.get(key) != self.after.get(key))
-        lines = [f"{key}: {self.before.get(key, '(absent)')} -> {self.after.get(key, '(absent)')}" for key in keys]
+        lines = [
+            f"{key}: {self.before.get(key, '(absent)')} -> {self.after.get(key, '(absent)')}"
+            for key in keys
+        ]
         return "; ".join(lines) or "its labels are unchanged, but the environment was changed"
 
 
@@ -81,13 +90,23 @@ class SeenSettings:
 
 
 def membership_of(namespace: Namespace, environments: Iterable[ProtectedEnvironment]) -> Membership:
-    names = frozenset(each.meta.name for each in environments if each.covers(namespace.meta.name, namespace.labels))
+    names = frozenset(
+        each.meta.name
+        for each in environments
+        if each.covers(namespace.meta.name, namespace.labels)
+    )
     return Membership(names, dict(namespace.labels))
 
 
 def membership_noted(namespace: Namespace) -> Membership:
     """The environments in the annotation, which survives a restart of the operator."""
-    return Membership(frozenset(name for name in namespace.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",") if name))
+    return Membership(
+        frozenset(
+            name
+            for name in namespace.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
+            if name
+        )
+    )
 
 
 def note(membership: Membership, by_labels: frozenset[str]) -> str | None:
@@ -99,33 +118,58 @@ def note(membership: Membership, by_labels: frozenset[str]) -> str | None:
     return (text if len(text) <= _LONGEST else text[:_LONGEST].rpartition(",")[0]) or None
 
 
-def left(namespace: Namespace, before: Membership, now: Membership, environments: Mapping[str, ProtectedEnvironment]) -> tuple[Left, ...]:
+def left(
+    namespace: Namespace,
+    before: Membership,
+    now: Membership,
+    environments: Mapping[str, ProtectedEnvironment],
+) -> tuple[Left, ...]:
     """`environments`: as they were before.
 
     Others are left out, since an annotation may name anything.
     """
     gone = sorted(environments.keys() & before.environments - now.environments)
-    return tuple(Left(namespace.meta, name, _selecting(environments[name]), before.labels, namespace.labels) for name in gone)
+    return tuple(
+        Left(namespace.meta, name, _selecting(environments[name]), before.labels, namespace.labels)
+        for name in gone
+    )
 
 
 def _selecting(environment: ProtectedEnvironment) -> frozenset[str]:
-    return frozenset((*environment.selector.match_labels, *(each.key for each in environment.selector.match_expressions)))
+    return frozenset(
+        (
+            *environment.selector.match_labels,
+            *(each.key for each in environment.selector.match_expressions),
+        )
+    )
 
 
-def taken_over(name: str, old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]) -> frozenset[str]:
+def taken_over(
+    name: str, old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]
+) -> frozenset[str]:
     """The namespaces that an environment excludes since `old`, and that another one protects as
     well.
     """
     before, after = old.environments.get(name), new.environments.get(name)
-    return weakening.taken_over(before, after, new.environments.values(), namespaces) if before and after else frozenset()
+    return (
+        weakening.taken_over(before, after, new.environments.values(), namespaces)
+        if before and after
+        else frozenset()
+    )
 
 
-def weakened(old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]) -> tuple[Weakened, ...]:
+def weakened(
+    old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Namespace]
+) -> tuple[Weakened, ...]:
     """Also finds objects that were deleted and recreated between two looks."""
     found = [
         Weakened("ProtectedEnvironment", "protectedenvironments", (after or before).meta, what)
         for name, before in old.environments.items()
-        if (what := _of_environment(before, after := new.environments.get(name), taken_over(name, old, new, namespaces)))
+        if (
+            what := _of_environment(
+                before, after := new.environments.get(name), taken_over(name, old, new, namespaces)
+            )
+        )
     ]
     found += [
         Weakened("AgentIdentity", "agentidentities", (now or before).meta, what)
@@ -140,9 +184,19 @@ def weakened(old: SeenSettings, new: SeenSettings, namespaces: Mapping[str, Name
     return tuple(found)
 
 
-def _of_environment(before: ProtectedEnvironment, after: ProtectedEnvironment | None, elsewhere: frozenset[str]) -> tuple[str, ...]:
-    return ("an environment is deleted",) if after is None else weakening.of_environment(before, after, elsewhere)
+def _of_environment(
+    before: ProtectedEnvironment, after: ProtectedEnvironment | None, elsewhere: frozenset[str]
+) -> tuple[str, ...]:
+    return (
+        ("an environment is deleted",)
+        if after is None
+        else weakening.of_environment(before, after, elsewhere)
+    )
 
 
 def _of_identity(before: AgentIdentity, after: AgentIdentity | None) -> tuple[str, ...]:
-    return ("an agent is no longer recognised",) if after is None else weakening.of_identity(before, after)
+    return (
+        ("an agent is no longer recognised",)
+        if after is None
+        else weakening.of_identity(before, after)
+    )

@@ -64,7 +64,12 @@ class DataOwners:
             try:
                 await asyncio.wait_for(self._heard.wait(), _SOON if self._unclear else _AFRESH)
             except TimeoutError:
-                self._ancestry, self._owners, self._unclear, self._new = self._make(), {}, set(), dict(self._owned)
+                self._ancestry, self._owners, self._unclear, self._new = (
+                    self._make(),
+                    {},
+                    set(),
+                    dict(self._owned),
+                )
             if await self.look():
                 await asyncio.sleep(_PAUSE)
 
@@ -93,7 +98,10 @@ class DataOwners:
             )
             return Condition("DataOwnersKnown", holds=False, reason="NotReadable", message=sentence)
         return Condition(
-            "DataOwnersKnown", holds=True, reason="Seen", message="Agents need signatures to delete objects that own claims or namespaces."
+            "DataOwnersKnown",
+            holds=True,
+            reason="Seen",
+            message="Agents need signatures to delete objects that own claims or namespaces.",
         )
 
 

@@ -2,7 +2,14 @@
 
 from collections.abc import Mapping
 
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Gauge, disable_created_metrics, generate_latest
+from prometheus_client import (
+    CONTENT_TYPE_LATEST,
+    CollectorRegistry,
+    Counter,
+    Gauge,
+    disable_created_metrics,
+    generate_latest,
+)
 from prometheus_client.process_collector import ProcessCollector
 
 
@@ -11,25 +18,46 @@ class UpkeepMetrics:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no annotation for it
         self._registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
-        Gauge("countersign_build_info", "The running version.", ["version"], registry=self._registry).labels(version).set(1)
-        self._leading = Gauge("countersign_operator_leading", "1 while this process holds the Lease.", registry=self._registry)
+        Gauge(
+            "countersign_build_info", "The running version.", ["version"], registry=self._registry
+        ).labels(version).set(1)
+        self._leading = Gauge(
+            "countersign_operator_leading",
+            "1 while this process holds the Lease.",
+            registry=self._registry,
+        )
         self._repairs = Counter(
             "countersign_guard_repairs_total",
             "Guards restored after tampering, by kind of change.",
             ["guard", "what"],
             registry=self._registry,
         )
-        self._locked = Gauge("countersign_locked_down", "1 while agents are locked down after tampering.", registry=self._registry)
+        self._locked = Gauge(
+            "countersign_locked_down",
+            "1 while agents are locked down after tampering.",
+            registry=self._registry,
+        )
         self._glass = Gauge(
-            "countersign_glass_broken", "1 while the glass is broken, so that people need no signatures.", registry=self._registry
+            "countersign_glass_broken",
+            "1 while the glass is broken, so that people need no signatures.",
+            registry=self._registry,
         )
         self._unreachable = Gauge(
-            "countersign_webhook_unreachable", "1 while the API server gets no answer from the webhook.", registry=self._registry
+            "countersign_webhook_unreachable",
+            "1 while the API server gets no answer from the webhook.",
+            registry=self._registry,
         )
-        self._rounds = Counter("countersign_operator_reconciles_total", "Reconcile rounds, by result.", ["result"], registry=self._registry)
+        self._rounds = Counter(
+            "countersign_operator_reconciles_total",
+            "Reconcile rounds, by result.",
+            ["result"],
+            registry=self._registry,
+        )
         self._succeeded: dict[str, float] = {}
         self._last = Gauge(
-            "countersign_operator_last_success_timestamp_seconds", "When reconciling last succeeded (Unix time).", registry=self._registry
+            "countersign_operator_last_success_timestamp_seconds",
+            "When reconciling last succeeded (Unix time).",
+            registry=self._registry,
         )
         self._left = Counter(
             "countersign_namespaces_left_total",
@@ -45,7 +73,12 @@ class UpkeepMetrics:
         )
         for kind in ("agentidentities", "protectedenvironments", "reviewers"):
             self._weakened.labels(kind)
-        self._held = Gauge("countersign_agent_held", "1 if an agent has no direct bypass.", ["agent"], registry=self._registry)
+        self._held = Gauge(
+            "countersign_agent_held",
+            "1 if an agent has no direct bypass.",
+            ["agent"],
+            registry=self._registry,
+        )
         self._satisfiable = Gauge(
             "countersign_environment_satisfiable",
             "1 if more people could sign for an environment than must.",
@@ -57,7 +90,11 @@ class UpkeepMetrics:
             "When the webhook's certificate expires (Unix time); 0 without a valid certificate, and on standbys.",
             registry=self._registry,
         )
-        self._good = Gauge("countersign_certificate_good", "1 while the webhook's certificate is valid.", registry=self._registry)
+        self._good = Gauge(
+            "countersign_certificate_good",
+            "1 while the webhook's certificate is valid.",
+            registry=self._registry,
+        )
         for result in ("done", "failed"):
             self._rounds.labels(result)
         self._notifications = Counter(

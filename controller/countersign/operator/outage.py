@@ -53,7 +53,14 @@ class Outage:
     """
 
     def __init__(
-        self, api: Rehearsing, clock: Clock, notices: Notices, meter: OutageMeter, *, namespace: str, wake: Callable[[], None]
+        self,
+        api: Rehearsing,
+        clock: Clock,
+        notices: Notices,
+        meter: OutageMeter,
+        *,
+        namespace: str,
+        wake: Callable[[], None],
     ) -> None:
         self._api = api
         self._clock = clock
@@ -98,11 +105,15 @@ class Outage:
             message = "The API server asks the webhook about guarded changes in this environment, and gets answers."
             return Condition("InForce", holds=True, reason="WebhookAnswers", message=message)
         if fault == _NOT_ASKED:
-            return _not_in_force("WebhookNotAsked", f"AGENTS ARE NOT HELD since {self._since}: {fault}")
+            return _not_in_force(
+                "WebhookNotAsked", f"AGENTS ARE NOT HELD since {self._since}: {fault}"
+            )
         return _not_in_force(
             "WebhookUnreachable",
             f"Since {self._since} the webhook does not answer the API server, which refuses all guarded requests, even with signatures. "
-            f"No data is lost, and all other requests work. Look first at: {self._pods}. The API server says: {fault}"[:4000],
+            f"No data is lost, and all other requests work. Look first at: {self._pods}. The API server says: {fault}"[
+                :4000
+            ],
         )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
@@ -111,6 +122,10 @@ class Outage:
         self._meter.unreachable(not now.holds)
         before, self._was = self._was, now.holds
         if default is not None and before is not None and now.holds != before:
-            about = Target(GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid)
+            about = Target(
+                GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid
+            )
             reason = "WebhookReachable" if now.holds else now.reason
-            await self._notices.tell(Notice("ProtectedEnvironment", about, reason, now.message, warning=not now.holds))
+            await self._notices.tell(
+                Notice("ProtectedEnvironment", about, reason, now.message, warning=not now.holds)
+            )

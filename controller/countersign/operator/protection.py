@@ -17,8 +17,22 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.policies.last_reviewers import is_stuck
 from countersign.resources.levels import level_of
-from countersign.resources.names import ALL_AGENTS, DEFAULT_ENVIRONMENT, GROUP, LABEL_ACCOUNTS, LABEL_PROTECTED, MANUAL, VERSION
-from countersign.resources.types import AgentIdentity, ProtectedEnvironment, Registration, Reviewer, Target
+from countersign.resources.names import (
+    ALL_AGENTS,
+    DEFAULT_ENVIRONMENT,
+    GROUP,
+    LABEL_ACCOUNTS,
+    LABEL_PROTECTED,
+    MANUAL,
+    VERSION,
+)
+from countersign.resources.types import (
+    AgentIdentity,
+    ProtectedEnvironment,
+    Registration,
+    Reviewer,
+    Target,
+)
 
 
 class Guards(Protocol):
@@ -99,12 +113,24 @@ def plan(
     )
 
 
-def _levels(snapshot: Snapshot, environments: Sequence[ProtectedEnvironment]) -> Mapping[str, str | None]:
-    wanted = {name: level_of(namespace, environments) for name, namespace in snapshot.namespaces.items() if not namespace.meta.deleting}
-    return {name: level for name, level in wanted.items() if level != snapshot.namespaces[name].labels.get(LABEL_PROTECTED)}
+def _levels(
+    snapshot: Snapshot, environments: Sequence[ProtectedEnvironment]
+) -> Mapping[str, str | None]:
+    wanted = {
+        name: level_of(namespace, environments)
+        for name, namespace in snapshot.namespaces.items()
+        if not namespace.meta.deleting
+    }
+    return {
+        name: level
+        for name, level in wanted.items()
+        if level != snapshot.namespaces[name].labels.get(LABEL_PROTECTED)
+    }
 
 
-def _identity_reports(identities: Iterable[AgentIdentity], left_out: Sequence[str]) -> Iterable[Report]:
+def _identity_reports(
+    identities: Iterable[AgentIdentity], left_out: Sequence[str]
+) -> Iterable[Report]:
     """`InForce` is true for the API server that the operator wrote to.
 
     Other API servers load the guards within about a second, which the operator cannot check.
@@ -115,7 +141,10 @@ def _identity_reports(identities: Iterable[AgentIdentity], left_out: Sequence[st
             condition = Condition("InForce", holds=False, reason="TooManyAgents", message=sentence)
         else:
             condition = Condition(
-                "InForce", holds=True, reason="Compiled", message="The API server asks the webhook about this agent's guarded changes."
+                "InForce",
+                holds=True,
+                reason="Compiled",
+                message="The API server asks the webhook about this agent's guarded changes.",
             )
         yield Report("agentidentities", identity.meta, (condition,))
 
@@ -134,10 +163,25 @@ def with_good_keys(reviewer: Reviewer, now: datetime) -> Reviewer:
 def _can_sign(reviewer: Reviewer, now: datetime) -> Condition:
     good = with_good_keys(reviewer, now).keys
     if good:
-        return Condition("CanSign", holds=True, reason="HasKey", message=f"Signs with {', '.join(key.name for key in good)}.")
+        return Condition(
+            "CanSign",
+            holds=True,
+            reason="HasKey",
+            message=f"Signs with {', '.join(key.name for key in good)}.",
+        )
     if reviewer.keys:
-        return Condition("CanSign", holds=False, reason="KeysExpired", message="All keys have expired: register a new one.")
-    return Condition("CanSign", holds=False, reason="NoKey", message="No key is registered: this person can sponsor agents, but not sign.")
+        return Condition(
+            "CanSign",
+            holds=False,
+            reason="KeysExpired",
+            message="All keys have expired: register a new one.",
+        )
+    return Condition(
+        "CanSign",
+        holds=False,
+        reason="NoKey",
+        message="No key is registered: this person can sponsor agents, but not sign.",
+    )
 
 
 def _environment_reports(
@@ -147,7 +191,11 @@ def _environment_reports(
     in_force: Condition,
 ) -> Iterable[Report]:
     for environment in sorted(environments, key=lambda environment: environment.meta.name):
-        yield Report("protectedenvironments", environment.meta, (in_force, _satisfiable(environment, snapshot, now)))
+        yield Report(
+            "protectedenvironments",
+            environment.meta,
+            (in_force, _satisfiable(environment, snapshot, now)),
+        )
 
 
 def _satisfiable(environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime) -> Condition:
@@ -163,7 +211,9 @@ def _satisfiable(environment: ProtectedEnvironment, snapshot: Snapshot, now: dat
         remedy = f"nobody can sign for a new Reviewer any more. An administrator has to break the glass ({MANUAL}breaking-glass.md)."
     else:
         remedy = "register more Reviewers while somebody can sign for them, or require fewer."
-    return Condition("Satisfiable", holds=False, reason="TooFewReviewers", message=f"{count}: {remedy}")
+    return Condition(
+        "Satisfiable", holds=False, reason="TooFewReviewers", message=f"{count}: {remedy}"
+    )
 
 
 class Protection:
@@ -201,18 +251,38 @@ class Protection:
         if bundle is None:
             return  # Countersign is being uninstalled
         # Copy them: the snapshot changes while the guards are written.
-        identities, environments = tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
-        reviewers = tuple(with_good_keys(each, self._clock.now()) for each in snapshot.reviewers.values())
-        agents_only = [name for name, namespace in snapshot.namespaces.items() if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS]
+        identities, environments = (
+            tuple(snapshot.identities.values()),
+            tuple(snapshot.environments.values()),
+        )
+        reviewers = tuple(
+            with_good_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
+        )
+        agents_only = [
+            name
+            for name, namespace in snapshot.namespaces.items()
+            if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS
+        ]
         try:
-            left_out = await self._guards.keep(identities, environments, reviewers, bundle, agents_only)
+            left_out = await self._guards.keep(
+                identities, environments, reviewers, bundle, agents_only
+            )
         except ApiError as error:
             # Somebody may be blocking our write. Report it before anything else.
-            not_written = Condition("InForce", holds=False, reason="NotWritten", message=f"A guard could not be written: {error}")
-            for report in _environment_reports(snapshot.environments.values(), snapshot, self._clock.now(), not_written):
+            not_written = Condition(
+                "InForce",
+                holds=False,
+                reason="NotWritten",
+                message=f"A guard could not be written: {error}",
+            )
+            for report in _environment_reports(
+                snapshot.environments.values(), snapshot, self._clock.now(), not_written
+            ):
                 await self._statuses.report(report)
             raise
-        made = plan(snapshot, identities, environments, left_out, self._clock.now(), self._in_force())
+        made = plan(
+            snapshot, identities, environments, left_out, self._clock.now(), self._in_force()
+        )
         failed = await self._keep_files(identities, bundle) or failed
         failed = await self._write(made) or failed
         await self._tell(made.reports)
@@ -232,7 +302,9 @@ class Protection:
             return self._bundle, error
         return self._bundle, None
 
-    async def _keep_files(self, identities: Sequence[AgentIdentity], bundle: bytes) -> ApiError | None:
+    async def _keep_files(
+        self, identities: Sequence[AgentIdentity], bundle: bytes
+    ) -> ApiError | None:
         """Update the authorizer's files.
 
         Returns the error, since a failure here must not prevent the labels.
@@ -259,13 +331,29 @@ class Protection:
         """
         for report in reports:
             await self._statuses.report(report)
-        found = [(report.meta, each) for report in reports for each in report.conditions if each.type == "Satisfiable"]
-        before, self._satisfiable = self._satisfiable, {meta.name: bool(condition.holds) for meta, condition in found}
+        found = [
+            (report.meta, each)
+            for report in reports
+            for each in report.conditions
+            if each.type == "Satisfiable"
+        ]
+        before, self._satisfiable = (
+            self._satisfiable,
+            {meta.name: bool(condition.holds) for meta, condition in found},
+        )
         self._meter.satisfiable(self._satisfiable)
         for meta, condition in found:
             if before.get(meta.name) and not condition.holds:
                 about = Target(GROUP, VERSION, "protectedenvironments", meta.name, uid=meta.uid)
-                await self._notices.tell(Notice("ProtectedEnvironment", about, condition.reason, condition.message, warning=True))
+                await self._notices.tell(
+                    Notice(
+                        "ProtectedEnvironment",
+                        about,
+                        condition.reason,
+                        condition.message,
+                        warning=True,
+                    )
+                )
 
     async def _close_registration(self) -> None:
         """Our own webhook checks this change.
@@ -273,7 +361,10 @@ class Protection:
         While it is down, the next round retries; registration counts as closed anyway.
         """
         try:
-            await self._api.patch(f"{_ENVIRONMENTS}/{DEFAULT_ENVIRONMENT}", {"spec": {"registration": Registration.CLOSED.value}})
+            await self._api.patch(
+                f"{_ENVIRONMENTS}/{DEFAULT_ENVIRONMENT}",
+                {"spec": {"registration": Registration.CLOSED.value}},
+            )
         except ApiError as error:
             _log.warning("registration could not be closed yet: %s", error)
         else:
@@ -281,7 +372,10 @@ class Protection:
 
     async def _label(self, namespace: str, level: str | None) -> ApiError | None:
         try:
-            await self._api.patch(f"/api/v1/namespaces/{namespace}", {"metadata": {"labels": {LABEL_PROTECTED: level}}})
+            await self._api.patch(
+                f"/api/v1/namespaces/{namespace}",
+                {"metadata": {"labels": {LABEL_PROTECTED: level}}},
+            )
         except NotFoundError:
             return None
         except ApiError as error:
@@ -307,4 +401,6 @@ class Bulletin:
         """Raises ApiError."""
         if snapshot.default is not None:
             conditions = tuple(condition(snapshot.default) for condition in self._conditions)
-            await self._statuses.report(Report("protectedenvironments", snapshot.default.meta, conditions, self._fields()))
+            await self._statuses.report(
+                Report("protectedenvironments", snapshot.default.meta, conditions, self._fields())
+            )

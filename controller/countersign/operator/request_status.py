@@ -57,16 +57,24 @@ def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
     match request.operation:
         case "DELETE":
             going = not same or bool(text(live, "metadata", "deletionTimestamp"))
-            return Seen(done=going or (live is not None and _is_stopped(live, request)), gone=going, changed=is_outdated(request, live))
+            return Seen(
+                done=going or (live is not None and _is_stopped(live, request)),
+                gone=going,
+                changed=is_outdated(request, live),
+            )
         case "UPDATE":
             if live is None or not same:
                 return Seen(gone=True)
             if request.is_stop:
-                return Seen(done=replicas_of(live) == 0, changed=replicas_of(live) == 0 or is_outdated(request, live))
+                return Seen(
+                    done=replicas_of(live) == 0,
+                    changed=replicas_of(live) == 0 or is_outdated(request, live),
+                )
             digest = digest_written(live)
             return Seen(
                 done=digest == request.change.new,
-                changed=request.target.kind == NAMESPACES and digest not in (request.change.old, request.change.new),
+                changed=request.target.kind == NAMESPACES
+                and digest not in (request.change.old, request.change.new),
             )
         case _:
             return Seen(done=live is not None and digest_written(live) == request.change.new)
@@ -94,10 +102,20 @@ def signers(request: ChangeRequest, state: Standing, snapshot: Snapshot) -> tupl
         return tuple(dict.fromkeys(vote.reviewer for vote in state.tally.signed))
     if not was_approved(request, snapshot):
         return ()
-    return tuple(sorted({each.reviewer for each in snapshot.approvals[request.meta.name] if each.verdict is ReviewerVerdict.APPROVE}))
+    return tuple(
+        sorted(
+            {
+                each.reviewer
+                for each in snapshot.approvals[request.meta.name]
+                if each.verdict is ReviewerVerdict.APPROVE
+            }
+        )
+    )
 
 
-def outcome_of(state: Standing, seen: Seen, request: ChangeRequest, signed: tuple[str, ...], why_not: str = "") -> End:
+def outcome_of(
+    state: Standing, seen: Seen, request: ChangeRequest, signed: tuple[str, ...], why_not: str = ""
+) -> End:
     """1. done after quorum  2. the target is gone  3. what the signatures say.
 
     `why_not`: why nobody has to sign any more, or "".
@@ -111,7 +129,9 @@ def outcome_of(state: Standing, seen: Seen, request: ChangeRequest, signed: tupl
             return End(Outcome.EXPIRED, f"Nobody has to sign any more: {why_not}.", NOT_NEEDED)
         case Phase.PENDING if seen.changed:
             return End(
-                Outcome.EXPIRED, "The target was changed, so no signature would fit. The same command makes a new request.", OUTDATED
+                Outcome.EXPIRED,
+                "The target was changed, so no signature would fit. The same command makes a new request.",
+                OUTDATED,
             )
         case Phase.PENDING:
             tally = state.tally
@@ -121,17 +141,27 @@ def outcome_of(state: Standing, seen: Seen, request: ChangeRequest, signed: tupl
                     f"Waiting until {tally.confirmer}, who asked, confirms it by a touch, until {timestamp(request.expires_at)}.",
                 )
             missing = f"signatures ({tally.counted} of {tally.required} so far), until {timestamp(request.expires_at)}"
-            passed_over = next((f" One signature does not count: {why}" for why in tally.refused.values()), "")
-            return End(Outcome.PENDING, f"Waiting for {missing}{_by_environment(state)}.{passed_over}")
+            passed_over = next(
+                (f" One signature does not count: {why}" for why in tally.refused.values()), ""
+            )
+            return End(
+                Outcome.PENDING, f"Waiting for {missing}{_by_environment(state)}.{passed_over}"
+            )
         case Phase.USABLE:
             until = state.tally.usable_until
             assert until is not None
             verb = "confirmed it" if state.tally.confirmation else "signed"
-            return End(Outcome.APPROVED, f"{listed(signed)} {verb}: the same request passes until {timestamp(until)}.")
+            return End(
+                Outcome.APPROVED,
+                f"{listed(signed)} {verb}: the same request passes until {timestamp(until)}.",
+            )
         case Phase.REJECTED:
             rejection = state.tally.rejection
             assert rejection is not None
-            return End(Outcome.REJECTED, f"{rejection.reviewer} rejected it: {_quoted(rejection.comment) or 'no comment'}")
+            return End(
+                Outcome.REJECTED,
+                f"{rejection.reviewer} rejected it: {_quoted(rejection.comment) or 'no comment'}",
+            )
         case Phase.ENDED:
             return End(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
 
@@ -139,7 +169,11 @@ def outcome_of(state: Standing, seen: Seen, request: ChangeRequest, signed: tupl
 def _by_environment(state: Standing) -> str:
     """Names the environments that still wait, if there are several."""
     tallies = state.tally.environments
-    waiting = [f"{each.environment} {len(each.votes)} of {each.required}" for each in tallies if not each.satisfied]
+    waiting = [
+        f"{each.environment} {len(each.votes)} of {each.required}"
+        for each in tallies
+        if not each.satisfied
+    ]
     return f" ({', '.join(waiting)})" if len(tallies) > 1 else ""
 
 
@@ -160,15 +194,22 @@ def request_report(request: ChangeRequest, state: Standing, end: End, impact: Js
         "message": end.message,
         **impact,
         "signed": _signed(tally),
-        "approvals": [{"reviewer": vote.reviewer, "key": vote.key, "at": timestamp(vote.at)} for vote in tally.votes],
+        "approvals": [
+            {"reviewer": vote.reviewer, "key": vote.key, "at": timestamp(vote.at)}
+            for vote in tally.votes
+        ],
         "eligibleReviewers": list(tally.eligible),
         "confirmer": tally.confirmer,
     }
     approved = end.outcome in (Outcome.APPROVED, Outcome.EXECUTED)
     settled = end.outcome is not Outcome.PENDING
     conditions = (
-        Condition("Approved", holds=approved, reason=end.reason or end.outcome.value, message=end.message),
-        Condition("Settled", holds=settled, reason=end.reason or end.outcome.value, message=end.message),
+        Condition(
+            "Approved", holds=approved, reason=end.reason or end.outcome.value, message=end.message
+        ),
+        Condition(
+            "Settled", holds=settled, reason=end.reason or end.outcome.value, message=end.message
+        ),
     )
     return Report("changerequests", request.meta, conditions, fields)
 
@@ -181,21 +222,40 @@ def _signed(tally: Tally) -> str:
     return f"{tally.counted} of {tally.required}{': ' if names else ''}{names}"
 
 
-def approval_reports(request: ChangeRequest, state: Standing, snapshot: Snapshot) -> Iterable[Report]:
+def approval_reports(
+    request: ChangeRequest, state: Standing, snapshot: Snapshot
+) -> Iterable[Report]:
     counted = {vote.approval: vote for vote in state.tally.signed}
     for approval in snapshot.approvals.get(request.meta.name, ()):
-        yield Report("approvals", approval.meta, (_counted(approval, counted.keys(), state.tally.refused),))
+        yield Report(
+            "approvals", approval.meta, (_counted(approval, counted.keys(), state.tally.refused),)
+        )
 
 
 def _counted(approval: Approval, counted: Iterable[str], refused: Mapping[str, str]) -> Condition:
     if approval.verdict is ReviewerVerdict.REJECT:
-        return Condition("Counted", holds=True, reason="Rejection", message="It ends the change request.")
+        return Condition(
+            "Counted", holds=True, reason="Rejection", message="It ends the change request."
+        )
     if approval.meta.name in counted:
-        return Condition("Counted", holds=True, reason="Verified", message="The signature is valid, and counts.")
-    return Condition("Counted", holds=False, reason="NotCounted", message=refused.get(approval.meta.name, "It does not count."))
+        return Condition(
+            "Counted", holds=True, reason="Verified", message="The signature is valid, and counts."
+        )
+    return Condition(
+        "Counted",
+        holds=False,
+        reason="NotCounted",
+        message=refused.get(approval.meta.name, "It does not count."),
+    )
 
 
 def notice_of(request: ChangeRequest, end: End) -> Notice:
-    about = Target(group=GROUP, version=VERSION, resource="changerequests", name=request.meta.name, uid=request.meta.uid)
+    about = Target(
+        group=GROUP,
+        version=VERSION,
+        resource="changerequests",
+        name=request.meta.name,
+        uid=request.meta.uid,
+    )
     warning = end.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
     return Notice("ChangeRequest", about, end.outcome.value, end.message, warning=warning)

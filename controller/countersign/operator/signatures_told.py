@@ -25,7 +25,9 @@ _NEWS_FOR: Final = timedelta(minutes=5)
 class SignaturesTold:
     """Puts the messages into the outbox, which `PeopleTold` sends."""
 
-    def __init__(self, clock: Clock, statuses: Statuses, outbox: Outbox, book: Callable[[], AddressBook]) -> None:
+    def __init__(
+        self, clock: Clock, statuses: Statuses, outbox: Outbox, book: Callable[[], AddressBook]
+    ) -> None:
         self._clock, self._statuses, self._outbox, self._book = clock, statuses, outbox, book
         self._new: dict[str, str] = {}
 
@@ -40,13 +42,27 @@ class SignaturesTold:
         self._new = {}
         failed: ApiError | None = None
         for name, request in new.items():
-            approval = next((each for each in snapshot.approvals.get(request, ()) if each.meta.name == name), None)
-            if approval is None or request not in snapshot.requests or now - (approval.meta.created or now) > _NEWS_FOR:
+            approval = next(
+                (each for each in snapshot.approvals.get(request, ()) if each.meta.name == name),
+                None,
+            )
+            if (
+                approval is None
+                or request not in snapshot.requests
+                or now - (approval.meta.created or now) > _NEWS_FOR
+            ):
                 continue
             reviewer = snapshot.reviewers.get(approval.reviewer)
-            if addresses := self._book().of_users([approval.reviewer, *(reviewer.usernames if reviewer else ())], ()):
+            if addresses := self._book().of_users(
+                [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()
+            ):
                 page = snapshot.page.host if snapshot.page else ""
-                self._outbox.put(f"approval {name}", signed_in_your_name(approval, snapshot.requests[request], page), addresses, now)
+                self._outbox.put(
+                    f"approval {name}",
+                    signed_in_your_name(approval, snapshot.requests[request], page),
+                    addresses,
+                    now,
+                )
             if reviewer is not None:
                 fields = {"lastSigned": render_time(approval.meta.created or now)}
                 try:

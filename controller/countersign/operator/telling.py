@@ -50,7 +50,9 @@ class _Telling:
 class PeopleTold:
     """Runs after `Lifecycle`, whose status it reads."""
 
-    def __init__(self, clock: Clock, statuses: Statuses, outbox: Outbox, book: Callable[[], AddressBook]) -> None:
+    def __init__(
+        self, clock: Clock, statuses: Statuses, outbox: Outbox, book: Callable[[], AddressBook]
+    ) -> None:
         self._clock = clock
         self._statuses = statuses
         self._outbox = outbox
@@ -65,25 +67,40 @@ class PeopleTold:
         name = text(document, "metadata", "name")
         self._reasons.pop(name, None)
         self._changed.add(name)
-        if event != "DELETED" and (reason := strings(document, "metadata", "annotations").get(ANNOTATION_REASON)):
+        if event != "DELETED" and (
+            reason := strings(document, "metadata", "annotations").get(ANNOTATION_REASON)
+        ):
             self._reasons[name] = reason
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Raises ApiError."""
         now, book = self._clock.now(), self._book()
-        changed = snapshot.requests.keys() if book != self._last_book else self._changed & snapshot.requests.keys()
+        changed = (
+            snapshot.requests.keys()
+            if book != self._last_book
+            else self._changed & snapshot.requests.keys()
+        )
         self._last_book, self._changed = book, set()
         if book.entries:
-            for request in sorted((snapshot.requests[name] for name in changed), key=lambda request: request.meta.created or now):
+            for request in sorted(
+                (snapshot.requests[name] for name in changed),
+                key=lambda request: request.meta.created or now,
+            ):
                 self._tell(request, snapshot, book, now)
         self._outbox.flush(now)
         for name, telling in tuple(self._tellings.items()):
-            if name in snapshot.requests and (not telling.delivery.left or now - telling.delivery.since >= _OVERDUE):
-                await self._statuses.report(Report("changerequests", snapshot.requests[name].meta, (_condition(telling),)))
+            if name in snapshot.requests and (
+                not telling.delivery.left or now - telling.delivery.since >= _OVERDUE
+            ):
+                await self._statuses.report(
+                    Report("changerequests", snapshot.requests[name].meta, (_condition(telling),))
+                )
             if name not in snapshot.requests or not telling.delivery.left:
                 del self._tellings[name]
 
-    def _tell(self, request: ChangeRequest, snapshot: Snapshot, book: AddressBook, now: datetime) -> None:
+    def _tell(
+        self, request: ChangeRequest, snapshot: Snapshot, book: AddressBook, now: datetime
+    ) -> None:
         """Send one message for each stage: to the people who can sign, and after the decision also
         to the requester and the sponsors.
         """
@@ -100,29 +117,48 @@ class PeopleTold:
         if confirmer and waits and now - (request.meta.created or now) < _ALONE_FOR:
             self._changed.add(name)  # look again in the next round
             return
-        news = unconfirmed(request, page) if confirmer and waits else news_of(request, status, self._reasons.get(name, ""), now, page)
+        news = (
+            unconfirmed(request, page)
+            if confirmer and waits
+            else news_of(request, status, self._reasons.get(name, ""), now, page)
+        )
         if telling is not None and telling.stage == stage:
             # Send the newest text, since the agent may have added its reason.
             telling.delivery.news = news
             return
-        has_heard = bool(before) or (telling is not None and not self._outbox.withdraw(telling.delivery))
+        has_heard = bool(before) or (
+            telling is not None and not self._outbox.withdraw(telling.delivery)
+        )
         if not (has_heard or _is_news(status, now)):
             self._tellings.pop(name, None)
             return
         addresses = {address for reviewer in able for address in book.of_reviewer(reviewer)}
         if not waits:
-            addresses |= book.of_users([request.requester.username, *request.requester.sponsors], snapshot.reviewers.values())
-        without = tuple(reviewer.meta.name for reviewer in able if waits and not book.of_reviewer(reviewer))
-        self._tellings[name] = _Telling(stage, self._outbox.put(f"request {name}", news, addresses, now), without)
+            addresses |= book.of_users(
+                [request.requester.username, *request.requester.sponsors],
+                snapshot.reviewers.values(),
+            )
+        without = tuple(
+            reviewer.meta.name for reviewer in able if waits and not book.of_reviewer(reviewer)
+        )
+        self._tellings[name] = _Telling(
+            stage, self._outbox.put(f"request {name}", news, addresses, now), without
+        )
 
 
-def _able(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> tuple[Sequence[Reviewer], bool]:
+def _able(
+    request: ChangeRequest, snapshot: Snapshot, now: datetime
+) -> tuple[Sequence[Reviewer], bool]:
     """Everybody to tell, and whether the person who asked can confirm it alone.
 
     Then the others hear of it only if it is asked for again and again.
     """
     result = tally(request, snapshot, now=now, environments=environments_now(request, snapshot))
-    names = result.eligible if not result.confirmer else (result.confirmer, *(result.eligible if request.round > 1 else ()))
+    names = (
+        result.eligible
+        if not result.confirmer
+        else (result.confirmer, *(result.eligible if request.round > 1 else ()))
+    )
     return [snapshot.reviewers[name] for name in names], bool(result.confirmer)
 
 
@@ -131,8 +167,17 @@ def _is_news(status: JsonObject, now: datetime) -> bool:
     just decided on it. An expired request is no news.
     """
     outcome = text(status, "outcome")
-    since = next((text(each, "lastTransitionTime") for each in items(status, "conditions") if text(each, "type") == "Settled"), "")
-    return outcome == Outcome.PENDING or (outcome != Outcome.EXPIRED and now - parse_time(since) <= _NEWS_FOR)
+    since = next(
+        (
+            text(each, "lastTransitionTime")
+            for each in items(status, "conditions")
+            if text(each, "type") == "Settled"
+        ),
+        "",
+    )
+    return outcome == Outcome.PENDING or (
+        outcome != Outcome.EXPIRED and now - parse_time(since) <= _NEWS_FOR
+    )
 
 
 def _stage(request: ChangeRequest, status: JsonObject) -> str:
@@ -142,12 +187,21 @@ def _stage(request: ChangeRequest, status: JsonObject) -> str:
     `review` may have ended days ago, before an upgrade.
     """
     outcome = text(status, "outcome") if "eligibleReviewers" in status else ""
-    has_own_message = request.operation == "DELETE" and request.target.group != GROUP and "review" in status
+    has_own_message = (
+        request.operation == "DELETE" and request.target.group != GROUP and "review" in status
+    )
     return Outcome.APPROVED if outcome == Outcome.EXECUTED and not has_own_message else outcome
 
 
 def _told(status: JsonObject) -> str:
-    return next((text(each, "reason") for each in items(status, "conditions") if text(each, "type") == CONDITION), "")
+    return next(
+        (
+            text(each, "reason")
+            for each in items(status, "conditions")
+            if text(each, "type") == CONDITION
+        ),
+        "",
+    )
 
 
 def _condition(telling: _Telling) -> Condition:
@@ -158,12 +212,21 @@ def _condition(telling: _Telling) -> Condition:
         ("Not told, because they have no address", telling.without_address),
     )
     message = " ".join(f"{what}: {_listed(names)}." for what, names in sentences if names)
-    holds = bool(delivery.reached) and not delivery.failed and not delivery.left and not telling.without_address
-    return Condition(CONDITION, holds=holds, reason=telling.stage, message=message or "There was nobody to tell.")
+    holds = (
+        bool(delivery.reached)
+        and not delivery.failed
+        and not delivery.left
+        and not telling.without_address
+    )
+    return Condition(
+        CONDITION, holds=holds, reason=telling.stage, message=message or "There was nobody to tell."
+    )
 
 
 def _listed(names: Sequence[str]) -> str:
-    return ", ".join(names[:_NAMED]) + (f" and {len(names) - _NAMED} more" if len(names) > _NAMED else "")
+    return ", ".join(names[:_NAMED]) + (
+        f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+    )
 
 
 def _names(addresses: Iterable[Address]) -> tuple[str, ...]:

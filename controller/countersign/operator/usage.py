@@ -56,20 +56,35 @@ class Door:
 
 def runner_of(kind: str, document: JsonObject) -> Runner:
     name, spec = text(document, "metadata", "name"), mapping(document, "spec")
-    pod = document if kind == "pod" else mapping(spec, "template") or mapping(spec, "jobTemplate", "spec", "template")
+    pod = (
+        document
+        if kind == "pod"
+        else mapping(spec, "template") or mapping(spec, "jobTemplate", "spec", "template")
+    )
     labels, volumes = strings(pod, "metadata", "labels"), items(pod, "spec", "volumes")
-    above = next((each for each in items(document, "metadata", "ownerReferences") if each.get("controller")), None)
+    above = next(
+        (each for each in items(document, "metadata", "ownerReferences") if each.get("controller")),
+        None,
+    )
     owner = text(above, "kind"), text(above, "name")
     if owner[0] == "ReplicaSet":
         owner = "Deployment", owner[1].removesuffix(f"-{labels.get('pod-template-hash')}")
     claims = {
-        f"{name}-{text(each, 'name')}" if "ephemeral" in each else text(each, "persistentVolumeClaim", "claimName") for each in volumes
+        f"{name}-{text(each, 'name')}"
+        if "ephemeral" in each
+        else text(each, "persistentVolumeClaim", "claimName")
+        for each in volumes
     }
     return Runner(
         kind=kind,
         name=name,
-        active=text(document, "status", "phase") not in ("Succeeded", "Failed") and spec.get("replicas") != 0 and not spec.get("suspend"),
-        ready=any((text(each, "type"), text(each, "status")) == ("Ready", "True") for each in items(document, "status", "conditions")),
+        active=text(document, "status", "phase") not in ("Succeeded", "Failed")
+        and spec.get("replicas") != 0
+        and not spec.get("suspend"),
+        ready=any(
+            (text(each, "type"), text(each, "status")) == ("Ready", "True")
+            for each in items(document, "status", "conditions")
+        ),
         owner=owner,
         labels=labels,
         claims=frozenset(claims - {""}),
@@ -83,7 +98,12 @@ def door_of(document: JsonObject) -> Door:
     hosts = [*items(spec, "hostnames"), *(text(each, "host") for each in items(spec, "rules"))]
     hosts += [text(each, "hostname") for each in items(spec, "listeners")]
     backends = frozenset(_named(spec, ("service",)))
-    return Door(text(document, "metadata", "name"), strings(spec, "selector"), list(dict.fromkeys(filter(None, hosts))), backends)
+    return Door(
+        text(document, "metadata", "name"),
+        strings(spec, "selector"),
+        list(dict.fromkeys(filter(None, hosts))),
+        backends,
+    )
 
 
 def _named(tree: Any, members: Collection[str]) -> Iterator[str]:
@@ -113,11 +133,15 @@ class Surroundings:
         if running := self._running(self.runners):
             return running
         if outside := [each.name for each in self.services if not each.selector]:
-            return Usage(Use.UNKNOWN, f"no pod runs, but Service {listed(outside, _NAMED)} leads elsewhere")
+            return Usage(
+                Use.UNKNOWN, f"no pod runs, but Service {listed(outside, _NAMED)} leads elsewhere"
+            )
         return Usage(Use.UNUSED, "nothing runs")
 
     def workload(self, kind: str, name: str) -> Usage:
-        own = [each for each in self.runners if (kind, name) in (each.owner, (each.kind, each.name))]
+        own = [
+            each for each in self.runners if (kind, name) in (each.owner, (each.kind, each.name))
+        ]
         return self._running(own) or Usage(Use.UNUSED, "stopped")
 
     def service(self, door: Door) -> Usage:
@@ -133,12 +157,19 @@ class Surroundings:
         if active := [each for each in users if each.active]:
             return Usage(Use.MOUNTED, f"mounted by {_names(_pods(active) or active)}")
         stopped = [each for each in users if each.kind != "pod"]
-        return Usage(Use.UNUSED, "not mounted" + (f"; the stopped {_names(stopped)} needs it" if stopped else ""))
+        return Usage(
+            Use.UNUSED,
+            "not mounted" + (f"; the stopped {_names(stopped)} needs it" if stopped else ""),
+        )
 
     def secret(self, name: str) -> Usage:
         """Programs also read Secrets through the API, so nobody can say that one is unused."""
         users = [each for each in self.runners if each.active and name in each.secrets]
-        return Usage(Use.MOUNTED, f"used by {_names(_pods(users) or users)}") if users else Usage(Use.UNKNOWN, "no pod mounts it")
+        return (
+            Usage(Use.MOUNTED, f"used by {_names(_pods(users) or users)}")
+            if users
+            else Usage(Use.UNKNOWN, "no pod mounts it")
+        )
 
     def _running(self, runners: Sequence[Runner]) -> Usage | None:
         active = [each for each in runners if each.active]
@@ -154,10 +185,19 @@ class Surroundings:
             *self._hosts(doors),
             *([f"data mounted by {_names(_pods(mounting) or mounting)}"] if mounting else []),
         ]
-        return Usage(Use.MOUNTED if mounting else Use.SERVING if doors else Use.RUNNING, "; ".join(words))
+        return Usage(
+            Use.MOUNTED if mounting else Use.SERVING if doors else Use.RUNNING, "; ".join(words)
+        )
 
     def _hosts(self, services: Collection[str]) -> list[str]:
-        hosts = sorted({host for each in self.ingresses if not each.backends.isdisjoint(services) for host in each.hosts})
+        hosts = sorted(
+            {
+                host
+                for each in self.ingresses
+                if not each.backends.isdisjoint(services)
+                for host in each.hosts
+            }
+        )
         return [f"at {listed(hosts, 1)}"] if hosts else []
 
 

@@ -16,13 +16,24 @@ async def webhooks_are_older(api: Api, namespace: str) -> bool:
     Raises ApiError.
     """
     try:
-        deployment = await api.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{WEBHOOK_SERVICE}")
+        deployment = await api.get(
+            f"/apis/apps/v1/namespaces/{namespace}/deployments/{WEBHOOK_SERVICE}"
+        )
     except NotFoundError:
         return False  # the webhook runs outside of the cluster
-    selector = ",".join(f"{key}={value}" for key, value in mapping(deployment, "spec", "selector", "matchLabels").items())
-    pods = items(await api.get(f"/api/v1/namespaces/{namespace}/pods", query={"labelSelector": selector}), "items")
+    selector = ",".join(
+        f"{key}={value}"
+        for key, value in mapping(deployment, "spec", "selector", "matchLabels").items()
+    )
+    pods = items(
+        await api.get(f"/api/v1/namespaces/{namespace}/pods", query={"labelSelector": selector}),
+        "items",
+    )
     running = [pod for pod in pods if text(pod, "status", "phase") not in ("Failed", "Succeeded")]
-    answered = (text(each, "metadata", "annotations", ANNOTATION_ANSWERS) for each in (mapping(deployment, "spec", "template"), *running))
+    answered = (
+        text(each, "metadata", "annotations", ANNOTATION_ANSWERS)
+        for each in (mapping(deployment, "spec", "template"), *running)
+    )
     return any(DOOR not in paths.split(",") for paths in answered)
 
 
@@ -32,7 +43,14 @@ async def configuration_is_older(api: Api) -> bool:
     Raises ApiError.
     """
     with suppress(NotFoundError):
-        hooks = items(await api.get(f"{root_of('ValidatingWebhookConfiguration')}/{CONFIGURATION}"), "webhooks")
-        clients = [str(hook.get("clientConfig")) for hook in hooks if text(hook, "name").startswith("agents-")]
+        hooks = items(
+            await api.get(f"{root_of('ValidatingWebhookConfiguration')}/{CONFIGURATION}"),
+            "webhooks",
+        )
+        clients = [
+            str(hook.get("clientConfig"))
+            for hook in hooks
+            if text(hook, "name").startswith("agents-")
+        ]
         return bool(clients) and not any(f"{DOOR}/" in each for each in clients)
     return False

@@ -62,12 +62,19 @@ class Signed(Touch):
     as_list: bool = False
 
 
-def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, ready: Callable[[], str]) -> FastAPI:
+def application(
+    book: Book, desk: Desk, clock: Clock, *, host: str, local: int, ready: Callable[[], str]
+) -> FastAPI:
     """The page's application, for an `http.server.Server`.
 
     `local`: the port for those who may only look. `ready`: why it knows nothing yet, or "".
     """
-    app = FastAPI(docs_url=None, redoc_url=None, openapi_url=None, telemetry={"tracing": False, "metrics": False, "logs": False})
+    app = FastAPI(
+        docs_url=None,
+        redoc_url=None,
+        openapi_url=None,
+        telemetry={"tracing": False, "metrics": False, "logs": False},
+    )
     app.add_middleware(Border, host=host, local=local, clock=clock)
     views = Views(book, clock, host)
 
@@ -105,14 +112,27 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
         me = reader(request)
         if me is None:
             return closed(request)
-        names = next((list(map(name_of, group)) for group in views.groups(me, search) if name in map(name_of, group)), [name])
+        names = next(
+            (
+                list(map(name_of, group))
+                for group in views.groups(me, search)
+                if name in map(name_of, group)
+            ),
+            [name],
+        )
         return views.requests(me, await desk.read(names))
 
     @app.get("/states")
-    async def states(request: Request, name: Annotated[list[str], Query(max_length=MOST_AT_ONCE)]) -> Response:
+    async def states(
+        request: Request, name: Annotated[list[str], Query(max_length=MOST_AT_ONCE)]
+    ) -> Response:
         """An open page asks each second, so this answers from memory."""
         me = reader(request)
-        return JSONResponse({}, HTTPStatus.UNAUTHORIZED) if me is None else JSONResponse(views.states(me, name))
+        return (
+            JSONResponse({}, HTTPStatus.UNAUTHORIZED)
+            if me is None
+            else JSONResponse(views.states(me, name))
+        )
 
     @app.get("/registered")
     async def registered(fingerprint: _Search) -> Response:
@@ -120,7 +140,9 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
 
         It does not say whose the passkey is.
         """
-        return JSONResponse(any(passkey.key.fingerprint == fingerprint for passkey in book.passkeys(clock.now())))
+        return JSONResponse(
+            any(passkey.key.fingerprint == fingerprint for passkey in book.passkeys(clock.now()))
+        )
 
     @app.get("/happened")
     async def happened(request: Request, wanted: Annotated[Wanted, Query()]) -> Response:
@@ -133,7 +155,9 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
         return (
             closed(request)
             if me is None
-            else views.show("passkeys.html", me=me, passkeys=book.all_passkeys(), now=render_time(clock.now()))
+            else views.show(
+                "passkeys.html", me=me, passkeys=book.all_passkeys(), now=render_time(clock.now())
+            )
         )
 
     @app.get("/register")
@@ -145,10 +169,18 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
         cookie = session.begin(book, host, touch.at, touch.answer, clock.now())
         if not cookie:
             return _told(
-                "Nobody has registered this passkey here, or it has expired, or it took too long. Try again, or register it first.", 403
+                "Nobody has registered this passkey here, or it has expired, or it took too long. Try again, or register it first.",
+                403,
             )
         response = JSONResponse({})
-        response.set_cookie(_COOKIE, cookie, max_age=int(session.STAYS.total_seconds()), secure=True, httponly=True, samesite="strict")
+        response.set_cookie(
+            _COOKIE,
+            cookie,
+            max_age=int(session.STAYS.total_seconds()),
+            secure=True,
+            httponly=True,
+            samesite="strict",
+        )
         return response
 
     @app.post("/sign-out")
@@ -162,10 +194,19 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
         me = reader(request)
         if not me:
             return _told(
-                "You are no longer signed in. To keep your comment, sign in on another tab, then try again here.", HTTPStatus.UNAUTHORIZED
+                "You are no longer signed in. To keep your comment, sign in on another tab, then try again here.",
+                HTTPStatus.UNAUTHORIZED,
             )
         return _told(
-            await desk.sign(me, signed.names, signed.verdict, signed.comment, signed.answer, as_list=signed.as_list), HTTPStatus.OK
+            await desk.sign(
+                me,
+                signed.names,
+                signed.verdict,
+                signed.comment,
+                signed.answer,
+                as_list=signed.as_list,
+            ),
+            HTTPStatus.OK,
         )
 
     @app.get("/livez")
@@ -175,13 +216,19 @@ def application(book: Book, desk: Desk, clock: Clock, *, host: str, local: int, 
     @app.get("/readyz")
     async def readyz(request: Request) -> Response:
         why = "shutting down" if request.state.connection.web.leaving else ready()
-        return PlainTextResponse(why or "ok", HTTPStatus.SERVICE_UNAVAILABLE if why else HTTPStatus.OK)
+        return PlainTextResponse(
+            why or "ok", HTTPStatus.SERVICE_UNAVAILABLE if why else HTTPStatus.OK
+        )
 
     @app.get("/static/{name}")
     async def static(name: str) -> Response:
         if name not in _TYPES:
             return PlainTextResponse("There is no such file.", HTTPStatus.NOT_FOUND)
-        return Response(static_file(name), media_type=_TYPES[name], headers={"cache-control": f"public, max-age={_YEAR}, immutable"})
+        return Response(
+            static_file(name),
+            media_type=_TYPES[name],
+            headers={"cache-control": f"public, max-age={_YEAR}, immutable"},
+        )
 
     _explain_errors(app, views)
     return app
@@ -199,7 +246,11 @@ def _explain_errors(app: FastAPI, views: Views) -> None:
                 HTTPStatus.BAD_GATEWAY,
                 "Countersign cannot read the cluster now. Try again. If this persists, tell your platform team.",
             )
-        return _told(said, status) if request.method == "POST" else views.show("fault.html", status, fault=said)
+        return (
+            _told(said, status)
+            if request.method == "POST"
+            else views.show("fault.html", status, fault=said)
+        )
 
     @app.exception_handler(HTTPException)
     async def unknown(request: Request, error: HTTPException) -> Response:
@@ -216,9 +267,14 @@ def _explain_errors(app: FastAPI, views: Views) -> None:
         fields = ", ".join(str(each["loc"][-1]) for each in error.errors())
         if request.method != "POST":
             return views.show(
-                "fault.html", HTTPStatus.BAD_REQUEST, fault=f"Nothing can be found by this: {fields}. Go back, and correct it."
+                "fault.html",
+                HTTPStatus.BAD_REQUEST,
+                fault=f"Nothing can be found by this: {fields}. Go back, and correct it.",
             )
-        return _told(f"The browser sent something that this page does not understand ({fields}). Load it again.", HTTPStatus.BAD_REQUEST)
+        return _told(
+            f"The browser sent something that this page does not understand ({fields}). Load it again.",
+            HTTPStatus.BAD_REQUEST,
+        )
 
 
 def _told(sentence: str, status: int) -> Response:

@@ -11,7 +11,14 @@ from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP
 from countersign.resources.outcomes import Outcome
-from countersign.reviewing.change_requests import asker_of, change_of, latest_rounds, message_of, name_of, outcome_of
+from countersign.reviewing.change_requests import (
+    asker_of,
+    change_of,
+    latest_rounds,
+    message_of,
+    name_of,
+    outcome_of,
+)
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
 
 T = TypeVar("T")
@@ -75,7 +82,13 @@ class Filter(NamedTuple):
         people = (entry.username, *entry.sponsors, *(who for who, _ in entry.signed))
         return (
             self.agent.lower() in entry.asked_by.lower()
-            and (not self.person or any(self.person.lower() in each.lower() or each.lower() in aliases for each in people))
+            and (
+                not self.person
+                or any(
+                    self.person.lower() in each.lower() or each.lower() in aliases
+                    for each in people
+                )
+            )
             and (not self.namespace or self.namespace == entry.namespace)
             and entry.created.startswith(self.day)
         )
@@ -109,7 +122,9 @@ class Book:
         self._names.pop(name, None)
         if event != "DELETED":
             self._passkeys[name] = tuple(self._of(name, document))
-            self._names[name] = frozenset(map(str.lower, (name, *items(document, "spec", "usernames"))))
+            self._names[name] = frozenset(
+                map(str.lower, (name, *items(document, "spec", "usernames")))
+            )
 
     def _of(self, reviewer: str, document: JsonObject) -> Iterator[Passkey]:
         for field in ("keys", "confirmingKeys"):
@@ -135,7 +150,9 @@ class Book:
 
     def all_passkeys(self) -> Sequence[Passkey]:
         """Expired ones too, in the order in which they end."""
-        return sorted((key for keys in self._passkeys.values() for key in keys), key=lambda key: key.not_after)
+        return sorted(
+            (key for keys in self._passkeys.values() for key in keys), key=lambda key: key.not_after
+        )
 
     def entry(self, name: str) -> Entry | None:
         return self._entries.get(name)
@@ -152,11 +169,22 @@ class Book:
     def ended(self, wanted: Filter) -> Iterator[Entry]:
         """Those on which people have decided, or that expired. The newest come first."""
         newest = sorted(self._entries.values(), key=lambda entry: entry.created, reverse=True)
-        aliases = next((names for names in self._names.values() if wanted.person.lower() in names), frozenset[str]())
-        return (entry for entry in newest if entry.outcome != Outcome.PENDING and wanted.matches(entry, aliases))
+        aliases = next(
+            (names for names in self._names.values() if wanted.person.lower() in names),
+            frozenset[str](),
+        )
+        return (
+            entry
+            for entry in newest
+            if entry.outcome != Outcome.PENDING and wanted.matches(entry, aliases)
+        )
 
     def asked_before(self, username: str, but: str) -> Iterator[Entry]:
-        return (entry for entry in self._entries.values() if entry.username == username and entry.name != but)
+        return (
+            entry
+            for entry in self._entries.values()
+            if entry.username == username and entry.name != but
+        )
 
 
 def _entry(document: JsonObject) -> Entry:
@@ -172,7 +200,10 @@ def _entry(document: JsonObject) -> Entry:
         asked_by=_one(asker_of(document)),
         username=username,
         sponsors=_one(tuple(items(requester, "sponsors"))),
-        signed=tuple((_one(text(each, "reviewer")), text(each, "at")) for each in items(document, "status", "approvals")),
+        signed=tuple(
+            (_one(text(each, "reviewer")), text(each, "at"))
+            for each in items(document, "status", "approvals")
+        ),
         version=text(document, "metadata", "resourceVersion"),
         kept=_one(text(document, "status", "kept")),
     )
@@ -190,12 +221,24 @@ def _short(document: JsonObject) -> JsonObject:
     """
     spec, status = mapping(document, "spec"), mapping(document, "status")
     lines = items(spec, "change", "lines")
-    change = {**mapping(spec, "change"), "lines": lines if text(spec, "target", "group") == GROUP else lines[:_SHOWN_LINES]}
+    change = {
+        **mapping(spec, "change"),
+        "lines": lines if text(spec, "target", "group") == GROUP else lines[:_SHOWN_LINES],
+    }
     able = _one(tuple(items(status, "eligibleReviewers")))
     return {
-        "metadata": {"name": name_of(document), "annotations": mapping(document, "metadata", "annotations")},
-        "spec": {**{key: value for key, value in spec.items() if key != "statement"}, "change": change},
-        "status": {**{key: value for key, value in status.items() if key != "conditions"}, "eligibleReviewers": able},
+        "metadata": {
+            "name": name_of(document),
+            "annotations": mapping(document, "metadata", "annotations"),
+        },
+        "spec": {
+            **{key: value for key, value in spec.items() if key != "statement"},
+            "change": change,
+        },
+        "status": {
+            **{key: value for key, value in status.items() if key != "conditions"},
+            "eligibleReviewers": able,
+        },
     }
 
 

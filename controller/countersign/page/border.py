@@ -57,7 +57,9 @@ class Border:
         connection: Connection = scope["state"]["connection"]
         connection.heard()
         scope["state"]["local"] = scope["server"][1] == self._local
-        headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+        headers = {
+            name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]
+        }
         if (
             (scope["method"], scope["path"]) == ("GET", "/")
             and not scope["state"]["local"]
@@ -75,7 +77,13 @@ class Border:
 
         if fault := self._fault(scope, headers):
             status, sentence = fault
-            await dressed({"type": "http.response.start", "status": status, "headers": [(b"content-type", b"text/plain; charset=utf-8")]})
+            await dressed(
+                {
+                    "type": "http.response.start",
+                    "status": status,
+                    "headers": [(b"content-type", b"text/plain; charset=utf-8")],
+                }
+            )
             await dressed({"type": "http.response.body", "body": f"{sentence}\n".encode()})
             return
         await self._app(scope, _limited(receive, connection), dressed)
@@ -87,7 +95,11 @@ class Border:
         if scope["state"]["local"]:
             if host.rpartition(":")[0] not in _LOCAL and host not in _LOCAL:
                 return HTTPStatus.MISDIRECTED_REQUEST, "Open this page as localhost."
-            return None if scope["method"] in ("GET", "HEAD") else (HTTPStatus.FORBIDDEN, f"Nobody signs here: open https://{self._host}")
+            return (
+                None
+                if scope["method"] in ("GET", "HEAD")
+                else (HTTPStatus.FORBIDDEN, f"Nobody signs here: open https://{self._host}")
+            )
         if host.removesuffix(":443") != self._host:
             return HTTPStatus.MISDIRECTED_REQUEST, (
                 f"This page is at https://{self._host}, at port 443: passkeys count at no other. "
@@ -97,7 +109,10 @@ class Border:
             if headers.get("origin") != f"https://{self._host}":
                 return HTTPStatus.FORBIDDEN, "Another site sent this."
             if not self._has_room():
-                return HTTPStatus.TOO_MANY_REQUESTS, "Too many signatures at once. Try again in a few seconds."
+                return (
+                    HTTPStatus.TOO_MANY_REQUESTS,
+                    "Too many signatures at once. Try again in a few seconds.",
+                )
         return None
 
     def _has_room(self) -> bool:

@@ -31,8 +31,12 @@ def possible_keys(answer: Answer) -> Sequence[bytes]:
         inverse = pow(r, -1, _ORDER)
         # The signer chose a point with this x. Times s/r, less the digest's part, it is the key.
         # Either y fits, so there are two.
-        chosen = ec.derive_private_key(s * inverse % _ORDER, _CURVE).exchange(ec.ECDH(), _point(r.to_bytes(32, "big")))
-        ours = ec.derive_private_key(-digest * inverse % _ORDER, _CURVE).public_key().public_numbers()
+        chosen = ec.derive_private_key(s * inverse % _ORDER, _CURVE).exchange(
+            ec.ECDH(), _point(r.to_bytes(32, "big"))
+        )
+        ours = (
+            ec.derive_private_key(-digest * inverse % _ORDER, _CURVE).public_key().public_numbers()
+        )
         theirs = _point(chosen).public_numbers()
         return [_sum(ours, theirs.x, y) for y in (theirs.y, _PRIME - theirs.y)]
     except (ValueError, OverflowError):
@@ -49,4 +53,8 @@ def _sum(one: ec.EllipticCurvePublicNumbers, x: int, y: int) -> bytes:
     """
     slope = (y - one.y) * pow(x - one.x, -1, _PRIME)
     third = (slope * slope - one.x - x) % _PRIME
-    return b"\4" + third.to_bytes(32, "big") + ((slope * (one.x - third) - one.y) % _PRIME).to_bytes(32, "big")
+    return (
+        b"\4"
+        + third.to_bytes(32, "big")
+        + ((slope * (one.x - third) - one.y) % _PRIME).to_bytes(32, "big")
+    )

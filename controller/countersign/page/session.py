@@ -15,7 +15,13 @@ from countersign.page.recovery import possible_keys
 from countersign.resources.names import GROUP
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_key import PublicKey
-from countersign.signatures.ssh_signature import SignatureRefused, armored_passkey, parse_signature, verify, wrap
+from countersign.signatures.ssh_signature import (
+    SignatureRefused,
+    armored_passkey,
+    parse_signature,
+    verify,
+    wrap,
+)
 from countersign.signatures.ssh_wire import WireFault
 
 SIGN_IN: Final = f"sign-in@{GROUP}"
@@ -46,8 +52,16 @@ def begin(book: Book, host: str, at: str, answer: Answer, now: datetime) -> str:
         return ""
     points = possible_keys(answer)
     for passkey in book.passkeys(now):
-        if any(point in passkey.key.blob for point in points) and _signed(passkey.key, host, at, answer):
-            return ".".join([passkey.reviewer.replace(".", "~"), at, *(urlsafe_b64encode(part).decode("ascii") for part in answer)])
+        if any(point in passkey.key.blob for point in points) and _signed(
+            passkey.key, host, at, answer
+        ):
+            return ".".join(
+                [
+                    passkey.reviewer.replace(".", "~"),
+                    at,
+                    *(urlsafe_b64encode(part).decode("ascii") for part in answer),
+                ]
+            )
     return ""
 
 
@@ -63,12 +77,23 @@ def who(book: Book, host: str, cookie: str, now: datetime) -> str:
             return ""
     except ValueError:
         return ""
-    return reviewer if any(_signed(passkey.key, host, at, answer) for passkey in book.passkeys(now, reviewer)) else ""
+    return (
+        reviewer
+        if any(_signed(passkey.key, host, at, answer) for passkey in book.passkeys(now, reviewer))
+        else ""
+    )
 
 
 def signature_of(passkeys: list[Passkey], message: bytes, namespace: str, answer: Answer) -> str:
     """The SSHSIG by the one of these passkeys that signed; "" if none did."""
-    return next((armored for passkey in passkeys if (armored := _proof(passkey.key, message, namespace, answer))), "")
+    return next(
+        (
+            armored
+            for passkey in passkeys
+            if (armored := _proof(passkey.key, message, namespace, answer))
+        ),
+        "",
+    )
 
 
 @lru_cache(maxsize=1024)

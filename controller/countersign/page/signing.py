@@ -18,7 +18,12 @@ from countersign.page.book import Book
 from countersign.page.session import signature_of
 from countersign.resources.names import GROUP, VERSION
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.reviewing.approvals import approval_of, statement_of, under_another_name, why_refused
+from countersign.reviewing.approvals import (
+    approval_of,
+    statement_of,
+    under_another_name,
+    why_refused,
+)
 from countersign.reviewing.change_requests import name_of
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_signature import wrap
@@ -53,13 +58,18 @@ def _text(requests: Sequence[JsonObject], *, as_list: bool = False) -> tuple[str
     statements = [statement_of(request) for request in requests]
     if len(requests) == 1 and not as_list:
         return statements[0], ()
-    lines = [line_of(name_of(request), statement.encode("ascii")) for request, statement in zip(requests, statements, strict=True)]
+    lines = [
+        line_of(name_of(request), statement.encode("ascii"))
+        for request, statement in zip(requests, statements, strict=True)
+    ]
     return render_list(lines), lines
 
 
 def challenge(requests: Sequence[JsonObject], verdict: ReviewerVerdict) -> bytes:
     """What the passkey signs."""
-    return wrap(to_sign(requests).encode("ascii"), signature_namespace(verdict, together=len(requests) > 1))
+    return wrap(
+        to_sign(requests).encode("ascii"), signature_namespace(verdict, together=len(requests) > 1)
+    )
 
 
 class Desk:
@@ -71,12 +81,23 @@ class Desk:
         if not all(map(_NAME.fullmatch, names)):  # it becomes a part of a path
             raise SigningError("This is no name of a change request.")
         try:
-            return await _at_once([partial(self._api.get, f"{_ROOT}/changerequests/{name}") for name in names])
+            return await _at_once(
+                [partial(self._api.get, f"{_ROOT}/changerequests/{name}") for name in names]
+            )
         except NotFoundError:
-            raise SigningError("This change request is gone: ended requests are kept for some days only.") from None
+            raise SigningError(
+                "This change request is gone: ended requests are kept for some days only."
+            ) from None
 
     async def sign(
-        self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict, comment: str, answer: Answer, *, as_list: bool = False
+        self,
+        reviewer: str,
+        names: Sequence[str],
+        verdict: ReviewerVerdict,
+        comment: str,
+        answer: Answer,
+        *,
+        as_list: bool = False,
     ) -> str:
         """Sign for all of them.
 
@@ -87,15 +108,31 @@ class Desk:
         """
         text, lines = _text(await self.read(names), as_list=as_list)
         confirms = verdict is ReviewerVerdict.CONFIRM
-        passkeys = [passkey for passkey in self._book.passkeys(self._clock.now(), reviewer) if passkey.confirms == confirms]
-        signature = signature_of(passkeys, text.encode("ascii"), signature_namespace(verdict, together=bool(lines)), answer)
+        passkeys = [
+            passkey
+            for passkey in self._book.passkeys(self._clock.now(), reviewer)
+            if passkey.confirms == confirms
+        ]
+        signature = signature_of(
+            passkeys,
+            text.encode("ascii"),
+            signature_namespace(verdict, together=bool(lines)),
+            answer,
+        )
         if not signature:
             raise SigningError(
                 "This signature does not fit what you read: a request has changed, or the passkey is not one of yours. "
                 "Load the page again, read it, and sign once more."
             )
-        creations = [partial(self._create, name, reviewer, verdict, comment, signature, lines) for name in names]
-        faults = {name: fault for name, fault in zip(names, await _at_once(creations), strict=True) if fault}
+        creations = [
+            partial(self._create, name, reviewer, verdict, comment, signature, lines)
+            for name in names
+        ]
+        faults = {
+            name: fault
+            for name, fault in zip(names, await _at_once(creations), strict=True)
+            if fault
+        }
         taken = [name for name in names if name not in faults]
         if not taken:
             raise SigningError(faults[names[0]])
@@ -105,7 +142,15 @@ class Desk:
         name, fault = next(iter(faults.items()))
         return f"Signed {len(taken)} of {len(names)}. {said} Not signed: {name}{', and others' * (len(faults) > 1)}. {fault}"
 
-    async def _create(self, name: str, reviewer: str, verdict: ReviewerVerdict, comment: str, signature: str, lines: Sequence[str]) -> str:
+    async def _create(
+        self,
+        name: str,
+        reviewer: str,
+        verdict: ReviewerVerdict,
+        comment: str,
+        signature: str,
+        lines: Sequence[str],
+    ) -> str:
         """Why the Approval was refused; "" if it was taken."""
         approval = approval_of(name, reviewer, verdict, comment, signature, lines)
         try:
@@ -122,14 +167,26 @@ class Desk:
             )
         return ""
 
-    async def _what_next(self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict) -> str:
+    async def _what_next(
+        self, reviewer: str, names: Sequence[str], verdict: ReviewerVerdict
+    ) -> str:
         end = self._clock.monotonic() + _COUNTING
-        while not all(self._is_counted(name, reviewer, verdict) for name in names) and self._clock.monotonic() < end:  # noqa: ASYNC110  # a moment, mostly
+        while (  # noqa: ASYNC110  # a moment, mostly
+            not all(self._is_counted(name, reviewer, verdict) for name in names)
+            and self._clock.monotonic() < end
+        ):
             await asyncio.sleep(_POLL)
-        counted = [entry for name in names if (entry := self._book.entry(name)) and self._is_counted(name, reviewer, verdict)]
+        counted = [
+            entry
+            for name in names
+            if (entry := self._book.entry(name)) and self._is_counted(name, reviewer, verdict)
+        ]
         # Of those with one outcome they differ in seconds.
         messages = {entry.outcome: entry.message for entry in counted}
-        return " ".join(messages.values()) or "Signed. The operator has not counted it yet: look again in a moment."
+        return (
+            " ".join(messages.values())
+            or "Signed. The operator has not counted it yet: look again in a moment."
+        )
 
     def _is_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:
         """An approved request can still be rejected. After its end nothing is counted."""

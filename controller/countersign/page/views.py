@@ -83,12 +83,18 @@ class Views:
             loader=PackageLoader("countersign.page"),
             autoescape=True,
             undefined=StrictUndefined,
-            finalize=lambda value: value if isinstance(value, Markup) or value is None else printable(str(value)),
+            finalize=lambda value: (
+                value if isinstance(value, Markup) or value is None else printable(str(value))
+            ),
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.globals.update(static=_address, host=host, me="", names_to_type=names_to_type, name_of=name_of)
-        self._templates.filters.update(moment=lambda time: time.replace("T", " ").replace("Z", " UTC"))
+        self._templates.globals.update(
+            static=_address, host=host, me="", names_to_type=names_to_type, name_of=name_of
+        )
+        self._templates.filters.update(
+            moment=lambda time: time.replace("T", " ").replace("Z", " UTC")
+        )
 
     def show(self, template: str, status: int = 200, **parts: Any) -> Response:
         return HTMLResponse(self._templates.get_template(template).render(**parts), status)
@@ -103,26 +109,46 @@ class Views:
             self._waiting = waiting
             self._groups.clear()
         if me not in self._groups:
-            others = [request for request in waiting if can_sign(me, request) and me not in signers_of(request)]
+            others = [
+                request
+                for request in waiting
+                if can_sign(me, request) and me not in signers_of(request)
+            ]
             own = [request for request in waiting if can_confirm(me, request)]
             self._groups[me] = [*self._grouped(own), *self._grouped(others)]
         if not search:
             return self._groups[me]
-        return self._gravest_first(filter(None, (_found(group, search) for group in self._groups[me])))
+        return self._gravest_first(
+            filter(None, (_found(group, search) for group in self._groups[me]))
+        )
 
     def _grouped(self, mine: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
         grouped = together(mine)
         told = {name_of(request) for group in grouped for request in group}
-        return self._gravest_first([*grouped, *([request] for request in mine if name_of(request) not in told)])
+        return self._gravest_first(
+            [*grouped, *([request] for request in mine if name_of(request) not in told)]
+        )
 
-    def _gravest_first(self, groups: Iterable[Sequence[JsonObject]]) -> Sequence[Sequence[JsonObject]]:
+    def _gravest_first(
+        self, groups: Iterable[Sequence[JsonObject]]
+    ) -> Sequence[Sequence[JsonObject]]:
         now = self._clock.now()
-        return sorted((gravest_first(group, now) for group in groups), key=lambda group: (rank(group[0], now), ends(group[0])))
+        return sorted(
+            (gravest_first(group, now) for group in groups),
+            key=lambda group: (rank(group[0], now), ends(group[0])),
+        )
 
     def waiting(self, me: str, search: str = "") -> Response:
         now, groups = self._clock.now(), self.groups(me, search)
         mine = {name_of(request) for group in groups for request in group}
-        others = sorted((request for request in _found(self._book.waiting(), search) if name_of(request) not in mine), key=ends)
+        others = sorted(
+            (
+                request
+                for request in _found(self._book.waiting(), search)
+                if name_of(request) not in mine
+            ),
+            key=ends,
+        )
         rows = [_card(group, search, now) for group in groups[:_MOST_SHOWN]]
         table = [
             {
@@ -162,13 +188,24 @@ class Views:
             ReviewerVerdict.CONFIRM: own and Outcome.PENDING in outcomes,
         }
         username = text(first, "spec", "requester", "username")
-        before = Counter(entry.outcome for entry in self._book.asked_before(username, name_of(first)))
+        before = Counter(
+            entry.outcome for entry in self._book.asked_before(username, name_of(first))
+        )
         told = ", ".join(f"{count} {outcome}" for outcome, count in before.items()) or "nothing"
         parts: dict[str, Any]
         if len(found) == 1:
-            parts = {"title": title_of(first), "request": first, "facts": deciding(first, now), "details": details(first, now, told)}
+            parts = {
+                "title": title_of(first),
+                "request": first,
+                "facts": deciding(first, now),
+                "details": details(first, now, told),
+            }
         else:
-            parts = {"title": title_of_all(found), "rows": rows_of(found, now), "facts": facts_of_all(found, now)}
+            parts = {
+                "title": title_of_all(found),
+                "rows": rows_of(found, now),
+                "facts": facts_of_all(found, now),
+            }
             parts["lost"] = lost_with_each(found, now)
         return self.show(
             "request.html" if len(found) == 1 else "together.html",
@@ -178,7 +215,11 @@ class Views:
             version=text(first, "metadata", "resourceVersion"),
             names=list(map(name_of, found)),
             text=to_sign(found),
-            challenges={verdict.value: b64encode(challenge(found, verdict)).decode("ascii") for verdict, may in verdicts.items() if may},
+            challenges={
+                verdict.value: b64encode(challenge(found, verdict)).decode("ascii")
+                for verdict, may in verdicts.items()
+                if may
+            },
             message="" if outcomes == {Outcome.PENDING} and not signed else message_of(first),
             able=able,
             can=in_short(items(first, "status", "eligibleReviewers")),
@@ -218,15 +259,31 @@ def _card(group: Sequence[JsonObject], search: str, now: datetime) -> JsonObject
     first, askers = group[0], Fact("Asked by", [_first(list(dict.fromkeys(map(asked_by, group))))])
     left = time_left(min(group, key=ends), now)
     if len(group) == 1:
-        target = [fact._replace(lines=[in_short(fact.lines, 1, "; ")]) for fact in about_the_target(first, now) if fact.lines]
+        target = [
+            fact._replace(lines=[in_short(fact.lines, 1, "; ")])
+            for fact in about_the_target(first, now)
+            if fact.lines
+        ]
         facts = [*target, askers, *about_the_fate(first, now)]
-        return {"address": f"/requests/{name_of(first)}", "title": title_of(first), "rows": (), "more": 0, "facts": facts, "left": left}
+        return {
+            "address": f"/requests/{name_of(first)}",
+            "title": title_of(first),
+            "rows": (),
+            "more": 0,
+            "facts": facts,
+            "left": left,
+        }
     return {
-        "address": f"/together/{name_of(first)}" + (f"?{urlencode({'search': search})}" if search else ""),
+        "address": f"/together/{name_of(first)}"
+        + (f"?{urlencode({'search': search})}" if search else ""),
         "title": title_of_all(group),
         "rows": list(islice(rows_of(group, now), _ON_A_CARD)),
         "more": len(group[_ON_A_CARD:]),
-        "facts": [askers, lost_with_each(group, now), *(fact for fact in facts_of_all(group, now) if fact.when)],
+        "facts": [
+            askers,
+            lost_with_each(group, now),
+            *(fact for fact in facts_of_all(group, now) if fact.when),
+        ],
         "left": left,
     }
 
@@ -240,7 +297,9 @@ def _found(requests: Sequence[JsonObject], search: str) -> Sequence[JsonObject]:
     words = search.casefold().split()
 
     def fits(request: JsonObject) -> bool:
-        said = " ".join(say(request) for say in (name_of, change_of, asker_of, asked_by, reason_of)).casefold()
+        said = " ".join(
+            say(request) for say in (name_of, change_of, asker_of, asked_by, reason_of)
+        ).casefold()
         return all(word in said for word in words)
 
     return list(filter(fits, requests)) if words else requests

@@ -31,7 +31,9 @@ def is_new_owner(owner: Term) -> Term:
 
     def same(old: Term) -> Term:
         others = (~old.at(member).equals(owner.at(member)) for member in ("kind", "name", "uid"))
-        return old.at("apiVersion").before("/").equals(owner.at("apiVersion").before("/")) & ~either(*others)
+        return old.at("apiVersion").before("/").equals(
+            owner.at("apiVersion").before("/")
+        ) & ~either(*others)
 
     return IS_NEW | ~OLD.at(_OWNERS, []).exists("old", same)
 
@@ -47,9 +49,9 @@ def _end(tree: Term) -> Term:
 OWNERS: Final = NEW.at(_OWNERS, [])
 GAINS_OWNER: Final = OWNERS.exists("new", is_new_owner)
 LOSES_DISK: Final = set_to_delete(_RECLAIM)
-LOSES_CLAIM: Final = either(*(changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))) & (
-    OLD.has("spec.claimRef") | deletes(NEW, _RECLAIM)
-)
+LOSES_CLAIM: Final = either(
+    *(changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))
+) & (OLD.has("spec.claimRef") | deletes(NEW, _RECLAIM))
 """Kubernetes releases a volume whose claimRef names no claim, and applies its reclaim policy
 (pv_controller.go, syncVolume).
 """

@@ -40,23 +40,40 @@ _ASK: Final = "ask the person you work for to do it."
 _PAUSED: Final = "autoscaling.keda.sh/paused-replicas"
 
 
-def emptying_policies(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Guard]:
+def emptying_policies(
+    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+) -> list[Guard]:
     """Empty in the standard profile."""
     if site.profile is not Profile.HARDENED:
         return []
     enforced = [environment for environment in environments if environment.mode is Mode.ENFORCE]
-    return [*_workloads(site, shards, enforced), *_definitions(site, shards)] if shards and enforced else []
+    return (
+        [*_workloads(site, shards, enforced), *_definitions(site, shards)]
+        if shards and enforced
+        else []
+    )
 
 
-def _workloads(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Guard]:
-    guarded = [*BUILT_IN, *RUNNING, *(kind for environment in environments for kind in environment.resources)]
+def _workloads(
+    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+) -> list[Guard]:
+    guarded = [
+        *BUILT_IN,
+        *RUNNING,
+        *(kind for environment in environments for kind in environment.resources),
+    ]
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
-            **constraints(Rule("*", ["*"], ["CREATE", "UPDATE", "DELETE"]), Rule("*", ["*/scale"], ["UPDATE"])),
+            **constraints(
+                Rule("*", ["*"], ["CREATE", "UPDATE", "DELETE"]), Rule("*", ["*/scale"], ["UPDATE"])
+            ),
             "excludeResourceRules": [rule.body() for rule in rules_for(guarded, ["DELETE"])],
         },
-        "matchConditions": [*only_agents(shards), condition("emptying", some(_collection(), _to_zero(), _no_minimum()))],
+        "matchConditions": [
+            *only_agents(shards),
+            condition("emptying", some(_collection(), _to_zero(), _no_minimum())),
+        ],
         "variables": [*matched_agents(shards), variable("held", _held(site, environments))],
         "validations": [
             refusal(
@@ -64,7 +81,9 @@ def _workloads(site: Site, shards: Sequence[Shard], environments: Sequence[Prote
                 "Agents may not delete whole collections (deletecollection) here: delete each object by its name, or ask for the namespace's deletion.",
             ),
             refusal(
-                negated(every(some(_to_zero(), _no_minimum()), "variables.agent", "variables.held")),
+                negated(
+                    every(some(_to_zero(), _no_minimum()), "variables.agent", "variables.held")
+                ),
                 f"Agents may not scale to zero here: keep at least one replica, or {_ASK}",
             ),
         ],
@@ -82,7 +101,10 @@ def _held(site: Site, environments: Sequence[ProtectedEnvironment]) -> str:
     """CEL: whether an environment holds the namespace, and the namespace is not the agent's own
     work. Objects without a namespace are always held.
     """
-    inside = [every(covers(environment, _NAMESPACE), negated(_own_work(site, environment.own_work))) for environment in environments]
+    inside = [
+        every(covers(environment, _NAMESPACE), negated(_own_work(site, environment.own_work)))
+        for environment in environments
+    ]
     exact = some(f"{_NAMESPACE} == null", some(*inside))
     if len(exact) <= _ROOM:
         return exact
@@ -119,10 +141,20 @@ def _to_zero() -> str:
     """CEL: whether the request scales an object of any kind to zero, by `scale` (which leaves 0
     out) or in the object itself.
     """
-    scale = every(has_subresource("scale"), f"{_replicas('oldObject', '0')} > 0", f"{_replicas('object', '0')} == 0")
-    whole = every(has_subresource(), f"{_replicas('oldObject', '-1')} > 0", f"{_replicas('object', '-1')} == 0")
+    scale = every(
+        has_subresource("scale"),
+        f"{_replicas('oldObject', '0')} > 0",
+        f"{_replicas('object', '0')} == 0",
+    )
+    whole = every(
+        has_subresource(),
+        f"{_replicas('oldObject', '-1')} > 0",
+        f"{_replicas('object', '-1')} == 0",
+    )
     # By the webhook.
-    signed_for = every('request.resource.group == "apps"', resource_in([kind.resource for kind in SCALED]))
+    signed_for = every(
+        'request.resource.group == "apps"', resource_in([kind.resource for kind in SCALED])
+    )
     return every(operation("UPDATE"), some(scale, whole), negated(signed_for))
 
 
@@ -137,9 +169,20 @@ def _no_minimum() -> str:
     """CEL: whether the request writes an autoscaler that may scale to zero (the feature
     HPAScaleToZero), or pauses one of KEDA's at zero.
     """
-    kind = every(operation("CREATE", "UPDATE"), 'request.resource.group == "autoscaling"', resource_in(["horizontalpodautoscalers"]))
-    paused, before = (f'{tree}.metadata.?annotations[?{literal(_PAUSED)}].orValue("") == "0"' for tree in ("object", "oldObject"))
-    keda = every(operation("CREATE", "UPDATE"), 'request.resource.group == "keda.sh"', resource_in(["scaledobjects"]))
+    kind = every(
+        operation("CREATE", "UPDATE"),
+        'request.resource.group == "autoscaling"',
+        resource_in(["horizontalpodautoscalers"]),
+    )
+    paused, before = (
+        f'{tree}.metadata.?annotations[?{literal(_PAUSED)}].orValue("") == "0"'
+        for tree in ("object", "oldObject")
+    )
+    keda = every(
+        operation("CREATE", "UPDATE"),
+        'request.resource.group == "keda.sh"',
+        resource_in(["scaledobjects"]),
+    )
     return some(
         every(kind, has_subresource(), "object.spec.?minReplicas.orValue(1) == 0"),
         every(keda, has_subresource(), paused, some("oldObject == null", negated(before))),
@@ -152,7 +195,9 @@ def _definitions(site: Site, shards: Sequence[Shard]) -> list[Guard]:
     """
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(Rule("apiextensions.k8s.io", ["customresourcedefinitions"], ["UPDATE"])),
+        "matchConstraints": constraints(
+            Rule("apiextensions.k8s.io", ["customresourcedefinitions"], ["UPDATE"])
+        ),
         "matchConditions": only_agents(shards),
         "variables": matched_agents(shards),
         "validations": [

@@ -17,7 +17,16 @@ from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.document import Json
 from countersign.kube.owner import owner_reference
 from countersign.policies.matching import is_human, username_in
-from countersign.policies.objects import GARBAGE_COLLECTORS, Rule, Site, client, condition, configuration, marked, operation
+from countersign.policies.objects import (
+    GARBAGE_COLLECTORS,
+    Rule,
+    Site,
+    client,
+    condition,
+    configuration,
+    marked,
+    operation,
+)
 from countersign.policies.shards import Shard
 from countersign.resources import levels
 from countersign.resources.names import (
@@ -42,7 +51,9 @@ _LABELLED: Final = {
 
 A selector costs others next to nothing, unlike a condition.
 """
-_SCALES: Final = Rule("apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"])
+_SCALES: Final = Rule(
+    "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
+)
 _WRITES: Final = ("CREATE", "UPDATE")
 
 
@@ -72,7 +83,14 @@ def history_configuration(site: Site, owner_uid: str, entries: Sequence[Json]) -
     history.
     """
     made = configuration(site, entries).body
-    return {**made, "metadata": {**made["metadata"], "name": NAME, "ownerReferences": [{**owner_reference(owner_uid), "name": NAME}]}}
+    return {
+        **made,
+        "metadata": {
+            **made["metadata"],
+            "name": NAME,
+            "ownerReferences": [{**owner_reference(owner_uid), "name": NAME}],
+        },
+    }
 
 
 def leads_to_us(site: Site) -> str:
@@ -84,13 +102,22 @@ def leads_to_us(site: Site) -> str:
         ours = f'hook.clientConfig.?url.orValue("").startsWith({literal(client(site, "/")["url"])})'
     else:
         ours = every(
-            *(f'hook.clientConfig.?service.{key}.orValue("") == {literal(client(site)["service"][key])}' for key in ("namespace", "name"))
+            *(
+                f'hook.clientConfig.?service.{key}.orValue("") == {literal(client(site)["service"][key])}'
+                for key in ("namespace", "name")
+            )
         )
     return f"object.?webhooks.orValue([]).all(hook, {ours})"
 
 
 def keeping_entries(
-    site: Site, shards: Sequence[Shard], served: Collection[str], signed: SignedAway, *, path: str, holds_people: bool
+    site: Site,
+    shards: Sequence[Shard],
+    served: Collection[str],
+    signed: SignedAway,
+    *,
+    path: str,
+    holds_people: bool,
 ) -> list[Json]:
     """`served`: the cluster's API groups.
 
@@ -98,28 +125,55 @@ def keeping_entries(
     """
     groups = sorted({*served} - UNSEEN_GROUPS)
     deleted = _rules(CORE, groups, ["DELETE"])
-    plain = _rules([each for each in CORE if each not in _LABELLED[""]], [each for each in groups if each not in _LABELLED], _WRITES)
+    plain = _rules(
+        [each for each in CORE if each not in _LABELLED[""]],
+        [each for each in groups if each not in _LABELLED],
+        _WRITES,
+    )
     labelled = [Rule(group, resources, _WRITES).body() for group, resources in _LABELLED.items()]
     entries = []
     for index, shard in enumerate(shards):
-        entries.append(_entry(site, f"agents-{index}", [*deleted, *plain, _SCALES.body()], shard.only))
-        entries.append(_entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site)))
+        entries.append(
+            _entry(site, f"agents-{index}", [*deleted, *plain, _SCALES.body()], shard.only)
+        )
+        entries.append(
+            _entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site))
+        )
     no_agent = [negated(shards[0].matches)] if len(shards) == 1 else []
     if holds_people:
         held = _among(LABEL_PROTECTED, levels.enforced((ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)))
         entries.append(
             _entry(
-                site, "people", [*_rules(CORE, groups, [*_WRITES, "DELETE"]), _SCALES.body()], is_human(), *no_agent, namespaceSelector=held
+                site,
+                "people",
+                [*_rules(CORE, groups, [*_WRITES, "DELETE"]), _SCALES.body()],
+                is_human(),
+                *no_agent,
+                namespaceSelector=held,
             )
         )
-    by_undo = some(operation("DELETE"), f'request.?options.fieldManager.orValue("") == {literal(MANAGER)}')
+    by_undo = some(
+        operation("DELETE"), f'request.?options.fieldManager.orValue("") == {literal(MANAGER)}'
+    )
     aside = {
         "objectSelector": _among(LABEL_ASIDE, ["true"]),
         "namespaceSelector": _among(_NAME, ["kube-system"], "NotIn"),
         "failurePolicy": "Fail",
     }
-    entries.append(_entry(site, "aside", _rules(CORE, groups, ["UPDATE", "DELETE"], "Namespaced"), is_human(), by_undo, **aside))
-    return [{**each, "clientConfig": client(site, path)} for each in (*entries, *_signed_away(site, groups, signed))]
+    entries.append(
+        _entry(
+            site,
+            "aside",
+            _rules(CORE, groups, ["UPDATE", "DELETE"], "Namespaced"),
+            is_human(),
+            by_undo,
+            **aside,
+        )
+    )
+    return [
+        {**each, "clientConfig": client(site, path)}
+        for each in (*entries, *_signed_away(site, groups, signed))
+    ]
 
 
 def _signed_away(site: Site, groups: Sequence[str], signed: SignedAway) -> list[Json]:
@@ -132,18 +186,38 @@ def _signed_away(site: Site, groups: Sequence[str], signed: SignedAway) -> list[
     )
     owners = "oldObject.metadata.?ownerReferences.orValue([])"
     lasting = negated(
-        every('request.resource.resource in ["pods", "replicasets"]', f"{owners}.exists(owner, owner.?controller.orValue(false))")
+        every(
+            'request.resource.resource in ["pods", "replicasets"]',
+            f"{owners}.exists(owner, owner.?controller.orValue(false))",
+        )
     )
     if namespaces:
         inside = _rules(CORE, groups, ["DELETE"], "Namespaced")
         entries.append(
-            _entry(site, "namespaces", inside, username_in(CONTROLLERS), lasting, namespaceSelector=_among(_NAME, namespaces), **waits)
+            _entry(
+                site,
+                "namespaces",
+                inside,
+                username_in(CONTROLLERS),
+                lasting,
+                namespaceSelector=_among(_NAME, namespaces),
+                **waits,
+            )
         )
     if around := signed.around - ours:
         where = _among(_NAME, ours, "NotIn") if "" in around else _among(_NAME, around)
         owned = f"{owners}.exists(owner, owner.uid in {uids})"
         entries.append(
-            _entry(site, "dependents", deleted, username_in(GARBAGE_COLLECTORS), owned, lasting, namespaceSelector=where, **waits)
+            _entry(
+                site,
+                "dependents",
+                deleted,
+                username_in(GARBAGE_COLLECTORS),
+                owned,
+                lasting,
+                namespaceSelector=where,
+                **waits,
+            )
         )
     return entries
 
@@ -152,23 +226,51 @@ def discarding_entry(site: Site) -> Json:
     """Where people are held back, ending what is kept needs the same signatures as a deletion
     (decision/coverage.py).
     """
-    is_kept = some(*(f"{literal(label)} in oldObject.metadata.?labels.orValue({{}})" for label in (LABEL_KEPT, LABEL_HISTORY)))
-    notes = (f"metadata.?annotations[{literal(note)}]" for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEAD, ANNOTATION_UNUSED))
+    is_kept = some(
+        *(
+            f"{literal(label)} in oldObject.metadata.?labels.orValue({{}})"
+            for label in (LABEL_KEPT, LABEL_HISTORY)
+        )
+    )
+    notes = (
+        f"metadata.?annotations[{literal(note)}]"
+        for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEAD, ANNOTATION_UNUSED)
+    )
     parts = ("?data", "?binaryData", "metadata.?labels", "metadata.?ownerReferences", *notes)
     ends = some(operation("DELETE"), *(f"object.{part} != oldObject.{part}" for part in parts))
-    rules, ours = [Rule("", ["configmaps"], ["UPDATE", "DELETE"]).body()], _among(_NAME, [site.namespace, store_of(site.namespace)])
-    return _entry(site, "discard", rules, is_human(), is_kept, ends, namespaceSelector=ours, failurePolicy="Fail", timeoutSeconds=10)
+    rules, ours = (
+        [Rule("", ["configmaps"], ["UPDATE", "DELETE"]).body()],
+        _among(_NAME, [site.namespace, store_of(site.namespace)]),
+    )
+    return _entry(
+        site,
+        "discard",
+        rules,
+        is_human(),
+        is_kept,
+        ends,
+        namespaceSelector=ours,
+        failurePolicy="Fail",
+        timeoutSeconds=10,
+    )
 
 
-def _rules(core: Sequence[str], groups: Sequence[str], operations: Sequence[str], scope: str = "*") -> list[Json]:
-    return [Rule("", core, operations, scope).body(), {**Rule("", ["*"], operations, scope).body(), "apiGroups": list(groups)}]
+def _rules(
+    core: Sequence[str], groups: Sequence[str], operations: Sequence[str], scope: str = "*"
+) -> list[Json]:
+    return [
+        Rule("", core, operations, scope).body(),
+        {**Rule("", ["*"], operations, scope).body(), "apiGroups": list(groups)},
+    ]
 
 
 def _among(label: str, values: Collection[str], operator: str = "In") -> Json:
     return {"matchExpressions": [{"key": label, "operator": operator, "values": sorted(values)}]}
 
 
-def _entry(site: Site, name: str, rules: Sequence[Json], *conditions: str, **otherwise: object) -> Json:
+def _entry(
+    site: Site, name: str, rules: Sequence[Json], *conditions: str, **otherwise: object
+) -> Json:
     return {
         "name": f"{name}.history.{GROUP}",
         "clientConfig": client(site),
@@ -180,6 +282,8 @@ def _entry(site: Site, name: str, rules: Sequence[Json], *conditions: str, **oth
         "sideEffects": "NoneOnDryRun",
         "timeoutSeconds": 2,
         "admissionReviewVersions": ["v1"],
-        "matchConditions": [condition(f"condition-{number}", each) for number, each in enumerate(conditions, 1)],
+        "matchConditions": [
+            condition(f"condition-{number}", each) for number, each in enumerate(conditions, 1)
+        ],
         **otherwise,
     }

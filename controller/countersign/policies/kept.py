@@ -12,7 +12,18 @@ from typing import Final
 from countersign.kube.cel import every, literal, negated, some
 from countersign.policies.marks import Mark
 from countersign.policies.matching import USERNAME, is_builtin
-from countersign.policies.objects import Guard, Rule, Site, agent_variables, condition, constraints, operation, policy, refusal, variable
+from countersign.policies.objects import (
+    Guard,
+    Rule,
+    Site,
+    agent_variables,
+    condition,
+    constraints,
+    operation,
+    policy,
+    refusal,
+    variable,
+)
 from countersign.policies.records import same_members
 from countersign.policies.shards import Shard
 from countersign.resources.names import ANNOTATION_KEPT, LABEL_KEPT
@@ -20,7 +31,15 @@ from countersign.resources.names import ANNOTATION_KEPT, LABEL_KEPT
 NAME: Final = "countersign-kept"
 _LABEL: Final = Mark("labels", LABEL_KEPT)
 _NOTE: Final = Mark("annotations", ANNOTATION_KEPT)
-_SPEC: Final = ("accessModes", "capacity", "mountOptions", "nodeAffinity", "storageClassName", "volumeAttributesClassName", "volumeMode")
+_SPEC: Final = (
+    "accessModes",
+    "capacity",
+    "mountOptions",
+    "nodeAffinity",
+    "storageClassName",
+    "volumeAttributesClassName",
+    "volumeMode",
+)
 """The fields that the operator may not change.
 
 It may change the policy and the claim. The API server lets nobody change the disk.
@@ -33,15 +52,23 @@ _KEPT: Final = "Countersign keeps this volume, so that people can undo the delet
 def kept_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
     by_operator = f"{USERNAME} == {literal(site.operator)}"
     unchanged = every(f"{_LABEL.now} == {_LABEL.before}", f"{_NOTE.now} == {_NOTE.before}")
-    concerned = some(*(f'{mark} != ""' for mark in (_LABEL.before, _LABEL.now, _NOTE.before, _NOTE.now)), by_operator)
+    concerned = some(
+        *(f'{mark} != ""' for mark in (_LABEL.before, _LABEL.now, _NOTE.before, _NOTE.now)),
+        by_operator,
+    )
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": constraints(Rule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"])),
+        "matchConstraints": constraints(
+            Rule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"])
+        ),
         "matchConditions": [condition("a-kept-volume-or-the-operator", concerned)],
         "variables": [
             *agent_variables(shards),
             *(
-                variable(f"{name}{member.capitalize()}", f"{tree} == null ? {{}} : {tree}.metadata.?{member}.orValue({{}})")
+                variable(
+                    f"{name}{member.capitalize()}",
+                    f"{tree} == null ? {{}} : {tree}.metadata.?{member}.orValue({{}})",
+                )
                 for name, tree in (("old", "oldObject"), ("new", "object"))
                 for member in ("labels", "annotations")
             ),
@@ -49,7 +76,12 @@ def kept_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
         "validations": [
             {
                 **refusal(
-                    some(negated(operation("DELETE")), f'{_LABEL.before} == ""', by_operator, is_builtin()),
+                    some(
+                        negated(operation("DELETE")),
+                        f'{_LABEL.before} == ""',
+                        by_operator,
+                        is_builtin(),
+                    ),
                     f"{_KEPT} To delete volume and disk: kubectl countersign discard",
                 ),
                 "messageExpression": f"{literal(f'{_KEPT} To delete volume and disk: kubectl countersign discard ')} + {_record()}",
@@ -76,11 +108,16 @@ def _record() -> str:
 def _only_kept() -> str:
     return every(
         *(f"object.?spec.{member} == oldObject.?spec.{member}" for member in _SPEC),
-        *(f"object.?spec.claimRef.{member} == oldObject.?spec.claimRef.{member}" for member in _CLAIM),
+        *(
+            f"object.?spec.claimRef.{member} == oldObject.?spec.claimRef.{member}"
+            for member in _CLAIM
+        ),
         *(
             f"object.metadata.?{member}.orValue([]) == oldObject.metadata.?{member}.orValue([])"
             for member in ("finalizers", "ownerReferences")
         ),
         same_members("variables.oldLabels", "variables.newLabels", literal(LABEL_KEPT)),
-        same_members("variables.oldAnnotations", "variables.newAnnotations", literal(ANNOTATION_KEPT)),
+        same_members(
+            "variables.oldAnnotations", "variables.newAnnotations", literal(ANNOTATION_KEPT)
+        ),
     )

@@ -38,7 +38,14 @@ from countersign.policies.objects import (
     variable,
 )
 from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, Shard
-from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, DELETIONS, NOTED, RUNNING, SHARED
+from countersign.resources.guarded_kinds import (
+    AUTOSCALERS,
+    BUILT_IN,
+    DELETIONS,
+    NOTED,
+    RUNNING,
+    SHARED,
+)
 from countersign.resources.names import ANNOTATION_CREATED_BY, GROUP, LABEL_AGENT, LABEL_PERSON
 from countersign.resources.pod_kinds import RUNS
 from countersign.resources.types import AgentIdentity, GroupResource, ProtectedEnvironment
@@ -49,11 +56,15 @@ KEPT: Final = [row.resource for row in DELETIONS if not row.runs]
 
 _WRITES: Final = ("CREATE", "UPDATE")
 _GRANTS_RIGHTS: Final = [
-    GroupResource("rbac.authorization.k8s.io", kind) for kind in ("clusterrolebindings", "clusterroles", "rolebindings", "roles")
+    GroupResource("rbac.authorization.k8s.io", kind)
+    for kind in ("clusterrolebindings", "clusterroles", "rolebindings", "roles")
 ]
 _HOLDS_DATA: Final = [
     *sorted(BUILT_IN | RUNNING | SHARED, key=str),
-    *(GroupResource("snapshot.storage.k8s.io", kind) for kind in ("volumesnapshotcontents", "volumesnapshots")),
+    *(
+        GroupResource("snapshot.storage.k8s.io", kind)
+        for kind in ("volumesnapshotcontents", "volumesnapshots")
+    ),
     GroupResource("groupsnapshot.storage.k8s.io", "volumegroupsnapshotcontents"),
 ]
 _CANNOT_CARRY_LABEL: Final = (
@@ -71,15 +82,24 @@ def marked_kinds(site: Site, environments: Iterable[ProtectedEnvironment]) -> li
 
 
 def label_policies(
-    site: Site, shards: Sequence[Shard], identities: Iterable[AgentIdentity], environments: Sequence[ProtectedEnvironment]
+    site: Site,
+    shards: Sequence[Shard],
+    identities: Iterable[AgentIdentity],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[Guard]:
     known = sorted(identities, key=lambda identity: identity.meta.name)
     kinds = marked_kinds(site, environments) if shards or marks.noting_people(environments) else []
     # Match conditions cannot use variables, and one expression has room for one shard.
     agent = shards[0].matches if len(shards) == 1 else TRUE if shards else FALSE
-    variables = [*identities_of("agents", shards), variable("agent", "variables.agents.size() > 0"), *marks.VARIABLES]
+    variables = [
+        *identities_of("agents", shards),
+        variable("agent", "variables.agents.size() > 0"),
+        *marks.VARIABLES,
+    ]
     made = _validating(site, agent, variables, known, kinds, environments)
-    return [*made, *_mutating(site, agent, variables, kinds, environments)] if site.mutating else made
+    return (
+        [*made, *_mutating(site, agent, variables, kinds, environments)] if site.mutating else made
+    )
 
 
 def identities_of(whom: str, shards: Sequence[Shard]) -> list[Json]:
@@ -92,10 +112,23 @@ def identities_of(whom: str, shards: Sequence[Shard]) -> list[Json]:
             parts.append(variable(f"{whom}Named{index}", shard.table))
         found.append(by_name := shard.identities(f"variables.{whom}Named{index}"))
         if shard.others:
-            others = ", ".join(f'({matches}) ? {literal(name)} : ""' for name, matches in sorted(shard.others.items()))
-            parts.append(variable(f"{whom}Others{index}", f'[{others}].filter(name, name != "" && !(name in {by_name}))'))
+            others = ", ".join(
+                f'({matches}) ? {literal(name)} : ""'
+                for name, matches in sorted(shard.others.items())
+            )
+            parts.append(
+                variable(
+                    f"{whom}Others{index}",
+                    f'[{others}].filter(name, name != "" && !(name in {by_name}))',
+                )
+            )
             found.append(f"variables.{whom}Others{index}")
-    return [*parts, variable(whom, " + ".join(each for each in found if each != "[]") or '[""].filter(name, false)')]
+    return [
+        *parts,
+        variable(
+            whom, " + ".join(each for each in found if each != "[]") or '[""].filter(name, false)'
+        ),
+    ]
 
 
 def _validating(
@@ -109,30 +142,53 @@ def _validating(
     always = [Rule("", NAMESPACES, _WRITES), Rule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES)]
     # An update of the status can change annotations too. Agents may not update these statuses
     # (rules/table.py).
-    statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in NOTED if marks.noting_people(environments)]
-    rules = [*always, *rules_for(kinds, [*_WRITES, "DELETE"]), *rules_for(statuses, ["UPDATE"]), *(_CANNOT_CARRY_LABEL if kinds else ())]
+    statuses = [
+        GroupResource(kind.group, f"{kind.resource}/status")
+        for kind in NOTED
+        if marks.noting_people(environments)
+    ]
+    rules = [
+        *always,
+        *rules_for(kinds, [*_WRITES, "DELETE"]),
+        *rules_for(statuses, ["UPDATE"]),
+        *(_CANNOT_CARRY_LABEL if kinds else ()),
+    ]
     noted = f"has(object.metadata) && {marks.CREATOR.now} != ''"
     concerned = f"{agent} || object != null && ({marks.IS_NAMESPACE} || request.resource.group == '{GROUP}' || {noted})"
-    tables = [variable(f"sponsors{index}", each) for index, each in enumerate(_sponsor_tables(identities))]
+    tables = [
+        variable(f"sponsors{index}", each) for index, each in enumerate(_sponsor_tables(identities))
+    ]
     sponsors = " + ".join(looked_up(f"variables.{each['name']}", "name") for each in tables)
-    borrowed = literals(identity.meta.name for identity in identities if identity.sponsor_from_username)
+    borrowed = literals(
+        identity.meta.name for identity in identities if identity.sponsor_from_username
+    )
     sponsor = f"({sponsors}).join(', ') + (name in {borrowed} ? {USERNAME} : '')"
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": constraints(*rules),
         "matchConditions": [condition("an-agent-or-a-mark", concerned)],
         "variables": [*variables, *tables, marks.new_owners(site)],
-        "validations": marks.refusals(site, owners_held=marks.holds_owners(environments, agents=agent != FALSE)),
+        "validations": marks.refusals(
+            site, owners_held=marks.holds_owners(environments, agents=agent != FALSE)
+        ),
         "auditAnnotations": [
             {"key": "agent", "valueExpression": 'variables.agents.join(", ")'},
-            {"key": "sponsor", "valueExpression": f'variables.agents.map(name, {sponsor}).filter(text, text != "").join(", ")'},
+            {
+                "key": "sponsor",
+                "valueExpression": f'variables.agents.map(name, {sponsor}).filter(text, text != "").join(", ")',
+            },
         ],
     }
     if not site.mutating:
         return policy(site, NAME, spec)
     unlabelled = constraints(*always, Rule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL)
-    written = {**constraints(Rule("*", ["*/*"], _WRITES)), "excludeResourceRules": unlabelled["resourceRules"][: len(always)]}
-    labelled = [{**written, "objectSelector": marked(site, label)} for label in (LABEL_AGENT, LABEL_PERSON)]
+    written = {
+        **constraints(Rule("*", ["*/*"], _WRITES)),
+        "excludeResourceRules": unlabelled["resourceRules"][: len(always)],
+    }
+    labelled = [
+        {**written, "objectSelector": marked(site, label)} for label in (LABEL_AGENT, LABEL_PERSON)
+    ]
     return policy(site, NAME, spec, frames=[unlabelled, *labelled])
 
 
@@ -140,25 +196,39 @@ def _sponsor_tables(identities: Iterable[AgentIdentity]) -> list[str]:
     """As many sponsors as fit into the policy. The audit log does not name the others."""
     rows = [(identity.meta.name, identity.sponsors) for identity in identities if identity.sponsors]
     tables: dict[int, dict[str, Sequence[str]]] = {0: {}}
-    for (name, sponsors), so_far in zip(rows, accumulate(len(table(dict([row]))) for row in rows), strict=True):
+    for (name, sponsors), so_far in zip(
+        rows, accumulate(len(table(dict([row]))) for row in rows), strict=True
+    ):
         tables.setdefault(so_far // (SHARD_LETTERS // 2), {})[name] = sponsors
-    return [written for each in tables.values() if len(written := table(each)) < SHARD_LETTERS][: 2 * MAX_SHARDS] or [table({})]
+    return [written for each in tables.values() if len(written := table(each)) < SHARD_LETTERS][
+        : 2 * MAX_SHARDS
+    ] or [table({})]
 
 
 def _mutating(
-    site: Site, agent: str, variables: Sequence[Json], kinds: Sequence[GroupResource], environments: Sequence[ProtectedEnvironment]
+    site: Site,
+    agent: str,
+    variables: Sequence[Json],
+    kinds: Sequence[GroupResource],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[Guard]:
     # A label has at most 63 characters, and a letter or digit at its end.
     label = 'variables.agents[0].find("^.{0,62}[A-Za-z0-9]")'
     # This is no match condition: the API server would then not run the policy again after a later
     # policy has changed the object.
-    writer = f'variables.agent && !has(request.subResource) && !({_changes_nothing()}) ? {label} : ""'
+    writer = (
+        f'variables.agent && !has(request.subResource) && !({_changes_nothing()}) ? {label} : ""'
+    )
     patch = f"({_patch('labels')}) + ({_patch('annotations')}) + ({_keep_finalizers()})"
     spec = {
         "failurePolicy": "Fail",
         "reinvocationPolicy": "IfNeeded",  # runs again if a later policy removes a mark
-        "matchConstraints": constraints(*rules_for([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)),
-        "matchConditions": [condition("an-agent-or-a-mark", f"{agent} || {marks.may_be_wrong(environments)}")],
+        "matchConstraints": constraints(
+            *rules_for([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
+        ),
+        "matchConditions": [
+            condition("an-agent-or-a-mark", f"{agent} || {marks.may_be_wrong(environments)}")
+        ],
         "variables": [*variables, variable("writer", writer), *marks.wanted(site, environments)],
         "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     }
@@ -189,7 +259,10 @@ def _changes_nothing() -> str:
         operation("UPDATE"),
         'object.all(key, key == "metadata" || (key in oldObject && object[key] == oldObject[key]))',
         "oldObject.all(key, key in object)",
-        *(f"object.metadata.?{each} == oldObject.metadata.?{each}" for each in ("finalizers", "ownerReferences")),
+        *(
+            f"object.metadata.?{each} == oldObject.metadata.?{each}"
+            for each in ("finalizers", "ownerReferences")
+        ),
         *_same_but_for("labels", LABEL_AGENT),
         *_same_but_for("annotations", ANNOTATION_CREATED_BY),
     )
@@ -197,7 +270,10 @@ def _changes_nothing() -> str:
 
 def _same_but_for(member: str, ours: str) -> tuple[str, str]:
     old, new = (f"{tree}.metadata.?{member}.orValue({{}})" for tree in ("oldObject", "object"))
-    return f"{new}.all(key, key in {old} && {old}[key] == {new}[key])", f"{old}.all(key, key == {literal(ours)} || key in {new})"
+    return (
+        f"{new}.all(key, key in {old} && {old}[key] == {new}[key])",
+        f"{old}.all(key, key == {literal(ours)} || key in {new})",
+    )
 
 
 def _keep_finalizers() -> str:

@@ -32,12 +32,17 @@ def is_stuck(required: int, able: int, registered: int) -> bool:
     return able < required or able == required == registered
 
 
-def last_reviewer_warning(environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> tuple[Json, Json]:
+def last_reviewer_warning(
+    environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
+) -> tuple[Json, Json]:
     """A variable, and the validation that needs it.
 
     `reviewers` have only keys that have not expired.
     """
-    no_key = every(resource_in(["reviewers"]), some(operation("DELETE"), "object.?spec.keys.orValue([]).size() == 0"))
+    no_key = every(
+        resource_in(["reviewers"]),
+        some(operation("DELETE"), "object.?spec.keys.orValue([]).size() == 0"),
+    )
     # The map is never empty, so that CEL can tell its type.
     return variable("warnings", text_map({"": "", **_warnings(environments, reviewers)})), {
         "expression": f"!({no_key} && {_NAME} in variables.warnings)",
@@ -46,7 +51,9 @@ def last_reviewer_warning(environments: Sequence[ProtectedEnvironment], reviewer
     }
 
 
-def _warnings(environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]) -> Mapping[str, str]:
+def _warnings(
+    environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
+) -> Mapping[str, str]:
     """The warning for each Reviewer, by name.
 
     Each warning continues a sentence that begins with "without bob,".

@@ -15,7 +15,16 @@ from countersign.kube.cel import FALSE, every, literal, literals, negated
 from countersign.policies import marks
 from countersign.policies.last_reviewers import last_reviewer_warning
 from countersign.policies.matching import covers, is_builtin
-from countersign.policies.objects import NAMESPACES, Guard, Rule, Site, condition, constraints, policy, variable
+from countersign.policies.objects import (
+    NAMESPACES,
+    Guard,
+    Rule,
+    Site,
+    condition,
+    constraints,
+    policy,
+    variable,
+)
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, GROUP
 from countersign.resources.types import Mode, ProtectedEnvironment, Reviewer
 
@@ -28,7 +37,11 @@ _ROOM: Final = 8_000
 
 
 def leaving_policies(
-    site: Site, environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer], *, agents: bool
+    site: Site,
+    environments: Sequence[ProtectedEnvironment],
+    reviewers: Sequence[Reviewer],
+    *,
+    agents: bool,
 ) -> list[Guard]:
     """The policy always exists, even while no environment selects by labels.
 
@@ -39,21 +52,35 @@ def leaving_policies(
     left, what = (exact, "takes") if len(exact) <= _ROOM else (_roughly(selecting), "may take")
     warnings, last_reviewer = last_reviewer_warning(environments, reviewers)
     enforced = [replace(each, mode=Mode.ENFORCE) for each in environments]
-    on_trial = marks.holds_owners(enforced, agents=agents) and not marks.holds_owners(environments, agents=agents)
+    on_trial = marks.holds_owners(enforced, agents=agents) and not marks.holds_owners(
+        environments, agents=agents
+    )
     spec = {
         "failurePolicy": "Ignore",
         "matchConstraints": constraints(
-            Rule("", NAMESPACES, ["CREATE", "UPDATE"] if on_trial else ["UPDATE"]), Rule(GROUP, ["reviewers"], ["UPDATE", "DELETE"])
+            Rule("", NAMESPACES, ["CREATE", "UPDATE"] if on_trial else ["UPDATE"]),
+            Rule(GROUP, ["reviewers"], ["UPDATE", "DELETE"]),
         ),
         "matchConditions": [condition("not-a-built-in-controller", negated(is_builtin()))],
         "variables": [
-            variable("left", f"{marks.IS_NAMESPACE} && oldObject != null && {_NEW} != {_OLD} ? {left} : []"),
+            variable(
+                "left",
+                f"{marks.IS_NAMESPACE} && oldObject != null && {_NEW} != {_OLD} ? {left} : []",
+            ),
             warnings,
             *([variable("agent", FALSE), marks.new_owners(site)] if on_trial else []),
         ],
         "validations": [
             last_reviewer,
-            *([marks.no_owners(negated(marks.IS_NAMESPACE), "countersign: Enforce mode will refuse this. ")] if on_trial else []),
+            *(
+                [
+                    marks.no_owners(
+                        negated(marks.IS_NAMESPACE), "countersign: Enforce mode will refuse this. "
+                    )
+                ]
+                if on_trial
+                else []
+            ),
             {
                 "expression": "variables.left.size() == 0",
                 "message": "This change takes the namespace out of a ProtectedEnvironment.",
@@ -75,7 +102,8 @@ def _message(what: str) -> str:
 def _exactly(environments: Iterable[ProtectedEnvironment]) -> str:
     """CEL: the names of the environments that the change takes the namespace out of."""
     names = [
-        f'{every(covers(each, "oldObject"), negated(covers(each, "object")))} ? {literal(each.meta.name)} : ""' for each in environments
+        f'{every(covers(each, "oldObject"), negated(covers(each, "object")))} ? {literal(each.meta.name)} : ""'
+        for each in environments
     ]
     return f'[{", ".join(names) or literal("")}].filter(name, name != "")'
 
@@ -91,4 +119,7 @@ def _roughly(environments: Iterable[ProtectedEnvironment]) -> str:
 
 
 def _keys(environment: ProtectedEnvironment) -> Iterable[str]:
-    return (*environment.selector.match_labels, *(requirement.key for requirement in environment.selector.match_expressions))
+    return (
+        *environment.selector.match_labels,
+        *(requirement.key for requirement in environment.selector.match_expressions),
+    )

@@ -23,7 +23,14 @@ from countersign.policies.data import OWNERS, is_new_owner
 from countersign.policies.matching import USERNAME, covers, creator, is_human
 from countersign.policies.objects import Site, refusal, resource_in, variable
 from countersign.resources.guarded_kinds import NOTED
-from countersign.resources.names import ANNOTATION_CREATED_BY, GROUP, LABEL_ACCOUNTS, LABEL_AGENT, LABEL_PERSON, LABEL_PROTECTED
+from countersign.resources.names import (
+    ANNOTATION_CREATED_BY,
+    GROUP,
+    LABEL_ACCOUNTS,
+    LABEL_AGENT,
+    LABEL_PERSON,
+    LABEL_PROTECTED,
+)
 from countersign.resources.types import Mode, Protect, ProtectedEnvironment, ProtectFrom
 
 
@@ -87,7 +94,11 @@ def noting_people(environments: Sequence[ProtectedEnvironment]) -> list[Protecte
 
     Elsewhere, Countersign writes nothing on them.
     """
-    return [each for each in environments if _holds_people(each) and each.protect is Protect.EVERYTHING and each.own_work]
+    return [
+        each
+        for each in environments
+        if _holds_people(each) and each.protect is Protect.EVERYTHING and each.own_work
+    ]
 
 
 def _holds_people(environment: ProtectedEnvironment) -> bool:
@@ -96,7 +107,9 @@ def _holds_people(environment: ProtectedEnvironment) -> bool:
 
 def may_be_wrong(environments: Sequence[ProtectedEnvironment]) -> str:
     """CEL: whether the marks may need a change, although no agent asks."""
-    differs = " != ".join(f"{tree}.metadata.?annotations[{literal(CREATOR.key)}]" for tree in ("object", "oldObject"))
+    differs = " != ".join(
+        f"{tree}.metadata.?annotations[{literal(CREATOR.key)}]" for tree in ("object", "oldObject")
+    )
     is_noted = f"object.metadata.?annotations[{literal(CREATOR.key)}].hasValue()"
     return f"{IS_NAMESPACE} || ({_CREATES} ? {some(is_noted, is_human()) if noting_people(environments) else is_noted} : {differs})"
 
@@ -107,7 +120,9 @@ def wanted(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Jso
     They need `writer`: the label of the agent that changes the object, or "".
     """
     held = some(*(covers(each, "namespaceObject") for each in noting_people(environments)))
-    in_held = f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _ROOM else TRUE})"
+    in_held = (
+        f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _ROOM else TRUE})"
+    )
     anywhere = TRUE if any(map(_holds_people, environments)) else FALSE
     by_operator = f"{USERNAME} == {literal(site.operator)}"
     # A client that sends a file sends no UID. Terraform changes the stored object instead: it may
@@ -121,10 +136,24 @@ def wanted(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Jso
         PERSON: f'variables.person && !variables.isNamespace ? "person" : {_restored(PERSON)}',
     }
     return [
-        variable("person", f"{_CREATES} && !variables.agent && {is_human()} && (variables.isNamespace ? {anywhere} : {in_held})"),
-        variable("note", f'!({checked}) ? variables.sent : {_CREATES} ? ({new}) : {stays} ? variables.noted : ""'),
-        variable("restores", '!variables.isNamespace && variables.note != "" && variables.note != variables.sent'),
-        variable("labels", "{" + ", ".join(f"{literal(mark.key)}: string({value})" for mark, value in labels.items()) + "}"),
+        variable(
+            "person",
+            f"{_CREATES} && !variables.agent && {is_human()} && (variables.isNamespace ? {anywhere} : {in_held})",
+        ),
+        variable(
+            "note",
+            f'!({checked}) ? variables.sent : {_CREATES} ? ({new}) : {stays} ? variables.noted : ""',
+        ),
+        variable(
+            "restores",
+            '!variables.isNamespace && variables.note != "" && variables.note != variables.sent',
+        ),
+        variable(
+            "labels",
+            "{"
+            + ", ".join(f"{literal(mark.key)}: string({value})" for mark, value in labels.items())
+            + "}",
+        ),
         variable("annotations", f"{{{literal(CREATOR.key)}: string(variables.note)}}"),
     ]
 
@@ -138,7 +167,9 @@ def holds_owners(environments: Sequence[ProtectedEnvironment], *, agents: bool) 
 
     That begins once an environment holds anybody back.
     """
-    return any(each.mode is Mode.ENFORCE and (agents or _holds_people(each)) for each in environments)
+    return any(
+        each.mode is Mode.ENFORCE and (agents or _holds_people(each)) for each in environments
+    )
 
 
 def new_owners(site: Site) -> Json:
@@ -150,9 +181,15 @@ def new_owners(site: Site) -> Json:
     them to others.
     """
     kind = 'new.apiVersion + "/" + new.kind'
-    listed = some(every(_CREATES, f"{kind} in {literals(site.founders)}"), f"{kind} in {literals(site.owners)}")
+    listed = some(
+        every(_CREATES, f"{kind} in {literals(site.founders)}"),
+        f"{kind} in {literals(site.owners)}",
+    )
     allowed = every(IS_NAMESPACE, "!variables.agent", listed)
-    return variable("owners", f"{OWNERS.cel}.filter(new, {is_new_owner(named('new')).cel} && {negated(allowed)})")
+    return variable(
+        "owners",
+        f"{OWNERS.cel}.filter(new, {is_new_owner(named('new')).cel} && {negated(allowed)})",
+    )
 
 
 def no_owners(unless: str, opening: str = "") -> Json:
@@ -160,10 +197,17 @@ def no_owners(unless: str, opening: str = "") -> Json:
     form of the chart's value.
     """
     kinds = 'variables.owners.map(new, new.apiVersion.split("/")[0] + "/" + new.kind).join(", ")'
-    by_agent = literal(" If a controller adds them, ask the person you work for to create the namespace.")
-    remedy = literal(" Or, if one of your controllers should own namespaces, add to the chart's value namespaceOwners: ")
+    by_agent = literal(
+        " If a controller adds them, ask the person you work for to create the namespace."
+    )
+    remedy = literal(
+        " Or, if one of your controllers should own namespaces, add to the chart's value namespaceOwners: "
+    )
     more = f'!({IS_NAMESPACE}) ? "" : variables.agent ? {by_agent} : variables.owners.all(new, new.apiVersion.contains("/")) ? {remedy} + {kinds} : ""'
-    return {**refusal(f"{unless} || variables.owners.size() == 0", _OWNED), "messageExpression": f"{literal(opening + _OWNED)} + ({more})"}
+    return {
+        **refusal(f"{unless} || variables.owners.size() == 0", _OWNED),
+        "messageExpression": f"{literal(opening + _OWNED)} + ({more})",
+    }
 
 
 def refusals(site: Site, *, owners_held: bool) -> list[Json]:
@@ -180,7 +224,9 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
         else "Remove it from files that create namespaces, and change existing namespaces with kubectl apply, which keeps it."
     )
     return [
-        no_owners(f'request.resource.group != "{GROUP}" && ({other}{"" if owners_held else " || !variables.agent"})'),
+        no_owners(
+            f'request.resource.group != "{GROUP}" && ({other}{"" if owners_held else " || !variables.agent"})'
+        ),
         refusal(
             f"{other} || {LEVEL.now} == {LEVEL.before} || {USERNAME} == {literal(site.operator)}",
             f"Only Countersign writes the label {LEVEL.key}, which follows from the ProtectedEnvironments. {remedy}",

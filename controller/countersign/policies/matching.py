@@ -15,7 +15,13 @@ from typing import Final
 from countersign.decision.identify import BUILTIN_CONTROLLERS, MACHINES, SERVICE_ACCOUNT, is_glob
 from countersign.kube.cel import FALSE, every, literal, literals, negated, some
 from countersign.resources.names import PERSON
-from countersign.resources.types import ProtectedEnvironment, Requirement, Selector, Subject, SubjectKind
+from countersign.resources.types import (
+    ProtectedEnvironment,
+    Requirement,
+    Selector,
+    Subject,
+    SubjectKind,
+)
 
 USERNAME: Final = 'request.userInfo.?username.orValue("")'
 _A_MACHINE: Final = f"{USERNAME}.matches({literal(MACHINES)})"
@@ -46,7 +52,9 @@ ACCESS: Final = Asker("request.user", "request.groups", "request.extra")
 pkg/authorization/cel/compile.go).
 """
 
-_REGEX_WORDS: Final = frozenset(" !\"#%&',-/0123456789:;<=>@ABCDEFGHIJKLMNOPQRSTUVWXYZ_`abcdefghijklmnopqrstuvwxyz~")
+_REGEX_WORDS: Final = frozenset(
+    " !\"#%&',-/0123456789:;<=>@ABCDEFGHIJKLMNOPQRSTUVWXYZ_`abcdefghijklmnopqrstuvwxyz~"
+)
 
 
 def username_in(names: Iterable[str], asker: Asker = ADMISSION) -> str:
@@ -80,14 +88,21 @@ def glob_matches(text: str, patterns: Iterable[str]) -> str:
     listed = tuple(patterns)
     exact = [name for name in listed if not is_glob(name)]
     conditions = [f"{text} in {literals(exact)}"] if exact else []
-    conditions += [f"{text}.matches({literal(glob_regex(pattern))})" for pattern in listed if is_glob(pattern)]
+    conditions += [
+        f"{text}.matches({literal(glob_regex(pattern))})" for pattern in listed if is_glob(pattern)
+    ]
     return some(*conditions)
 
 
 def subject_matches(subject: Subject, asker: Asker = ADMISSION) -> str:
     """The same result as `decision.identify.matches`, for the requester."""
-    conditions = [_name_matches(subject, asker), *(_in_group(group, asker) for group in subject.groups)]
-    conditions += [_extra_matches(key, patterns, asker) for key, patterns in sorted(subject.extra.items())]
+    conditions = [
+        _name_matches(subject, asker),
+        *(_in_group(group, asker) for group in subject.groups),
+    ]
+    conditions += [
+        _extra_matches(key, patterns, asker) for key, patterns in sorted(subject.extra.items())
+    ]
     return every(*conditions) if len(conditions) > 1 else conditions[0]
 
 
@@ -119,7 +134,9 @@ def _extra_matches(key: str, patterns: Iterable[str], asker: Asker) -> str:
 def is_builtin() -> str:
     """The cluster's own controllers (invariant 9)."""
     home = f"{SERVICE_ACCOUNT}kube-system:"
-    accounts = literals(sorted(name.removeprefix(home) for name in BUILTIN_CONTROLLERS if name.startswith(home)))
+    accounts = literals(
+        sorted(name.removeprefix(home) for name in BUILTIN_CONTROLLERS if name.startswith(home))
+    )
     others = username_in(sorted(name for name in BUILTIN_CONTROLLERS if not name.startswith(home)))
     return f"({others} || {USERNAME}.startsWith({literal(home)}) && {USERNAME}.substring({len(home)}) in {accounts})"
 
@@ -143,8 +160,13 @@ def creator() -> str:
 
 def selector_matches(selector: Selector, tree: str) -> str:
     """Whether the labels of the CEL object `tree` match; `tree` must not be null."""
-    conditions = [_label_in(tree, key, (value,)) for key, value in sorted(selector.match_labels.items())]
-    return every(*conditions, *(_requirement_holds(requirement, tree) for requirement in selector.match_expressions))
+    conditions = [
+        _label_in(tree, key, (value,)) for key, value in sorted(selector.match_labels.items())
+    ]
+    return every(
+        *conditions,
+        *(_requirement_holds(requirement, tree) for requirement in selector.match_expressions),
+    )
 
 
 def _requirement_holds(requirement: Requirement, tree: str) -> str:
@@ -166,7 +188,9 @@ def _has_label(tree: str, key: str) -> str:
 
 
 def _label_in(tree: str, key: str, values: Iterable[str]) -> str:
-    return f"{_has_label(tree, key)} && {tree}.metadata.labels[{literal(key)}] in {literals(values)}"
+    return (
+        f"{_has_label(tree, key)} && {tree}.metadata.labels[{literal(key)}] in {literals(values)}"
+    )
 
 
 def covers(environment: ProtectedEnvironment, tree: str) -> str:

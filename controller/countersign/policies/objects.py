@@ -41,7 +41,10 @@ AN_AGENT: Final = "an-agent"
 MATTERS: Final = "a-change-that-matters"
 HELD_NAMESPACE: Final = "a-namespace-held-back"
 
-_LEFT_ALONE: Final = {"admissions.enforcer/disabled": "true", "remediation.webhook.shoot.gardener.cloud/exclude": "true"}
+_LEFT_ALONE: Final = {
+    "admissions.enforcer/disabled": "true",
+    "remediation.webhook.shoot.gardener.cloud/exclude": "true",
+}
 """Labels that keep cloud providers from changing our webhook configuration.
 
 Without the first label, AKS adds selectors to the configuration again and again
@@ -63,7 +66,10 @@ REVIEWS: Final = f"/validate{UNANSWERED}"
 _MOST_SELECTED: Final = 200
 _RULES: Final = ("resourceRules", "excludeResourceRules")
 
-GARBAGE_COLLECTORS: Final = ("system:serviceaccount:kube-system:generic-garbage-collector", "system:kube-controller-manager")
+GARBAGE_COLLECTORS: Final = (
+    "system:serviceaccount:kube-system:generic-garbage-collector",
+    "system:kube-controller-manager",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,10 +171,20 @@ class Rule:
         }
 
 
-def rules_for(kinds: Sequence[GroupResource], operations: Sequence[str], scope: str = "*") -> list[Rule]:
+def rules_for(
+    kinds: Sequence[GroupResource], operations: Sequence[str], scope: str = "*"
+) -> list[Rule]:
     """One rule for each API group, in a stable order and without repeats."""
     groups = sorted({kind.group for kind in kinds})
-    return [Rule(group, sorted({kind.resource for kind in kinds if kind.group == group}), operations, scope) for group in groups]
+    return [
+        Rule(
+            group,
+            sorted({kind.resource for kind in kinds if kind.group == group}),
+            operations,
+            scope,
+        )
+        for group in groups
+    ]
 
 
 def condition(name: str, expression: str) -> Json:
@@ -231,7 +247,14 @@ def agents_spec(
     }
 
 
-def policy(site: Site, name: str, spec: Json, *, actions: Sequence[str] = ("Deny",), frames: Sequence[Json] = ()) -> list[Guard]:
+def policy(
+    site: Site,
+    name: str,
+    spec: Json,
+    *,
+    actions: Sequence[str] = ("Deny",),
+    frames: Sequence[Json] = (),
+) -> list[Guard]:
     """A ValidatingAdmissionPolicy and its bindings.
 
     Our policies have no parameters. The API server handles an error about a parameter before it
@@ -250,23 +273,34 @@ def policy(site: Site, name: str, spec: Json, *, actions: Sequence[str] = ("Deny
     ruled = {**spec, "matchConstraints": {**frame, "namespaceSelector": {}, "objectSelector": {}}}
     made = [Guard(_frame(site, kind, name, spec=ruled))]
     for index, where in enumerate(frames or [selectors]):
-        narrowed = {"matchResources": where} if frames or where["namespaceSelector"] or where["objectSelector"] else {}
+        narrowed = (
+            {"matchResources": where}
+            if frames or where["namespaceSelector"] or where["objectSelector"]
+            else {}
+        )
         bound = {"policyName": name, "validationActions": list(actions), **narrowed}
-        made.append(Guard(_frame(site, f"{kind}Binding", f"{name}-{index}" if index else name, spec=bound)))
+        made.append(
+            Guard(_frame(site, f"{kind}Binding", f"{name}-{index}" if index else name, spec=bound))
+        )
     return made
 
 
 def mutation(site: Site, name: str, spec: Json) -> list[Guard]:
     """A MutatingAdmissionPolicy and its binding."""
     kind = "MutatingAdmissionPolicy"
-    return [Guard(_frame(site, kind, name, spec=spec)), Guard(_frame(site, f"{kind}Binding", name, spec={"policyName": name}))]
+    return [
+        Guard(_frame(site, kind, name, spec=spec)),
+        Guard(_frame(site, f"{kind}Binding", name, spec={"policyName": name})),
+    ]
 
 
 def in_trial(made: Sequence[Guard]) -> list[Guard]:
     """The same policies, but with a warning and an audit annotation instead of a refusal."""
     warning = {"validationActions": ["Warn", "Audit"]}
     return [
-        Guard({**guard.body, "spec": {**guard.body["spec"], **warning}}) if guard.kind == "ValidatingAdmissionPolicyBinding" else guard
+        Guard({**guard.body, "spec": {**guard.body["spec"], **warning}})
+        if guard.kind == "ValidatingAdmissionPolicyBinding"
+        else guard
         for guard in made
     ]
 
@@ -317,7 +351,9 @@ def _shared(rules: Sequence[Rule]) -> list[Json]:
     for number, rule in enumerate(rules):
         body = rule.body()
         is_custom = "." in rule.group and not rule.group.endswith((".k8s.io", GROUP))
-        first = shared.setdefault((*rule.operations, rule.scope, *rule.names) if is_custom else (number,), body)
+        first = shared.setdefault(
+            (*rule.operations, rule.scope, *rule.names) if is_custom else (number,), body
+        )
         if first is not body:
             for key in ("apiGroups", "resources"):
                 first[key] = sorted({*first[key], *body[key]})
@@ -340,11 +376,17 @@ def in_namespaces(names: Collection[str], operator: str = "In") -> Json:
     """
     if "*" in names or len(names) > _MOST_SELECTED:
         return {}
-    return {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": operator, "values": sorted(names)}]}
+    return {
+        "matchExpressions": [
+            {"key": "kubernetes.io/metadata.name", "operator": operator, "values": sorted(names)}
+        ]
+    }
 
 
 def resource_in(resources: Sequence[str]) -> str:
-    return f"request.resource.resource in [{', '.join(literal(resource) for resource in resources)}]"
+    return (
+        f"request.resource.resource in [{', '.join(literal(resource) for resource in resources)}]"
+    )
 
 
 def operation(*names: str) -> str:
@@ -366,7 +408,11 @@ def text_map(values: Mapping[str, str]) -> str:
 def _frame(site: Site, kind: str, name: str, **parts: Any) -> Json:
     metadata = {
         "name": name,
-        "labels": {"app.kubernetes.io/name": "countersign", "app.kubernetes.io/managed-by": OWNER, "app.kubernetes.io/part-of": GROUP},
+        "labels": {
+            "app.kubernetes.io/name": "countersign",
+            "app.kubernetes.io/managed-by": OWNER,
+            "app.kubernetes.io/part-of": GROUP,
+        },
         "ownerReferences": [owner_reference(site.owner_uid)],
     }
     return {"apiVersion": API, "kind": kind, "metadata": metadata, **parts}

@@ -40,8 +40,13 @@ _REASON_LENGTH: Final = 500
 
 def record_policies(site: Site) -> list[Guard]:
     statuses = [f"{kind}/status" for kind in sorted([*OWN_KINDS, *RECORDS])]
-    by_operator, by_webhook = f"{USERNAME} == {literal(site.operator)}", f"{USERNAME} == {literal(site.webhook)}"
-    request, approval, environment = (resource_in([kind]) for kind in ("changerequests", "approvals", "protectedenvironments"))
+    by_operator, by_webhook = (
+        f"{USERNAME} == {literal(site.operator)}",
+        f"{USERNAME} == {literal(site.webhook)}",
+    )
+    request, approval, environment = (
+        resource_in([kind]) for kind in ("changerequests", "approvals", "protectedenvironments")
+    )
     updated = every(operation("UPDATE"), has_subresource())
     spec = {
         "failurePolicy": "Fail",
@@ -50,9 +55,13 @@ def record_policies(site: Site) -> list[Guard]:
             Rule(GROUP, ["protectedenvironments", *statuses], ["CREATE", "UPDATE"]),
         ),
         "variables": [
-            variable("oldLabels", "oldObject == null ? {} : oldObject.metadata.?labels.orValue({})"),
+            variable(
+                "oldLabels", "oldObject == null ? {} : oldObject.metadata.?labels.orValue({})"
+            ),
             variable("newLabels", "object == null ? {} : object.metadata.?labels.orValue({})"),
-            variable("oldNotes", "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"),
+            variable(
+                "oldNotes", "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"
+            ),
             variable("newNotes", "object == null ? {} : object.metadata.?annotations.orValue({})"),
             variable("free", f'{request} ? ({_free_note(by_webhook)}) : ""'),
             variable("same", _same()),
@@ -76,7 +85,10 @@ def record_policies(site: Site) -> list[Guard]:
                 "Only Countersign's operator writes the status of its objects.",
             ),
             refusal(
-                some(negated(every(environment, has_subresource("status"), operation("UPDATE"))), _lockdown_stays()),
+                some(
+                    negated(every(environment, has_subresource("status"), operation("UPDATE"))),
+                    _lockdown_stays(),
+                ),
                 "A lockdown ends only when spec.lockdownLifted names its incident. If you did not change the status, a mutating policy or webhook did: "
                 "remove that policy or webhook.",
             ),
@@ -85,7 +97,11 @@ def record_policies(site: Site) -> list[Guard]:
                 "Only Countersign's operator deletes ChangeRequests and Approvals, some time after the change request has ended.",
             ),
             refusal(
-                some(negated(every(environment, has_subresource())), _no_new_glass(), every(is_human(), _may_break_glass())),
+                some(
+                    negated(every(environment, has_subresource())),
+                    _no_new_glass(),
+                    every(is_human(), _may_break_glass()),
+                ),
                 f"Only a human with the verb {VERB} on protectedenvironments.{GROUP} may break the glass. Cluster administrators have it; for others, bind the ClusterRole countersign-break-glass.",
             ),
         ],
@@ -96,7 +112,10 @@ def record_policies(site: Site) -> list[Guard]:
 def _no_new_glass() -> str:
     """CEL: whether the request announces no broken glass that was not there before."""
     new = "object.?spec.glass.orValue({})"
-    return some(f"{new} == {{}}", f"{new} == (oldObject == null ? {{}} : oldObject.?spec.glass.orValue({{}}))")
+    return some(
+        f"{new} == {{}}",
+        f"{new} == (oldObject == null ? {{}} : oldObject.?spec.glass.orValue({{}}))",
+    )
 
 
 def _may_break_glass() -> str:
@@ -114,7 +133,9 @@ def _lockdown_stays() -> str:
     have changed the spec in this request.
     """
     old, new = (f'{tree}.?status.lockdown.incident.orValue("")' for tree in ("oldObject", "object"))
-    return some(f'{old} == ""', f"{new} == {old}", f'oldObject.?spec.lockdownLifted.orValue("") == {old}')
+    return some(
+        f'{old} == ""', f"{new} == {old}", f'oldObject.?spec.lockdownLifted.orValue("") == {old}'
+    )
 
 
 def _same() -> str:
@@ -145,7 +166,10 @@ def _free_note(by_webhook: str) -> str:
         f"!({withdrawn} in variables.oldNotes)",
         f"variables.newNotes[?{withdrawn}] == optional.of({USERNAME})",
         'oldObject.?status.outcome.orValue("Pending") == "Pending"',
-        some(asked, f'{USERNAME} in variables.oldNotes[?{literal(ANNOTATION_SPONSORS)}].orValue("").split("\\n")'),
+        some(
+            asked,
+            f'{USERNAME} in variables.oldNotes[?{literal(ANNOTATION_SPONSORS)}].orValue("").split("\\n")',
+        ),
     )
     explains = every(asked, f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}')
     return f'{by_webhook} ? {literal(ANNOTATION_MEANWHILE)} : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'

@@ -86,7 +86,11 @@ class Dealt:
     left_out: tuple[str, ...] = ()
 
 
-def deal(identities: Collection[AgentIdentity], asker: Asker = ADMISSION, agents_only: Collection[str] = ()) -> Dealt:
+def deal(
+    identities: Collection[AgentIdentity],
+    asker: Asker = ADMISSION,
+    agents_only: Collection[str] = (),
+) -> Dealt:
     """Fill shard after shard, the oldest identity first, so that a new one changes only the last
     shard.
 
@@ -97,22 +101,39 @@ def deal(identities: Collection[AgentIdentity], asker: Asker = ADMISSION, agents
     left_out: list[str] = []
     known_by_namespace = _known_by_namespace(identities, tuple(map(_prefix, agents_only)))
     for identity in sorted(identities, key=_age):
-        usernames = dict.fromkeys(username for subject in identity.subjects for username in exact_usernames(subject))
+        usernames = dict.fromkeys(
+            username for subject in identity.subjects for username in exact_usernames(subject)
+        )
         entries = [(username, "") for username in usernames if username not in known_by_namespace]
-        rest = [subject_matches(subject, asker) for subject in identity.subjects if not exact_usernames(subject)]
+        rest = [
+            subject_matches(subject, asker)
+            for subject in identity.subjects
+            if not exact_usernames(subject)
+        ]
         if rest:
             entries.append(("", some(*rest)))
-        taken = [_dealt_to(hands, identity.meta.name, username, condition) for username, condition in entries]
+        taken = [
+            _dealt_to(hands, identity.meta.name, username, condition)
+            for username, condition in entries
+        ]
         if not all(taken):
             left_out.append(identity.meta.name)
             for hand in hands:
                 hand.forget(identity.meta.name, (username for username, _ in entries))
     prefixed = tuple(sorted(agents_only))
-    shards = (Shard(hand.named, hand.conditions, asker, () if index else prefixed) for index, hand in enumerate(hands))
-    return Dealt(tuple(each for each in shards if each.named or each.others or each.agents_only), tuple(left_out))
+    shards = (
+        Shard(hand.named, hand.conditions, asker, () if index else prefixed)
+        for index, hand in enumerate(hands)
+    )
+    return Dealt(
+        tuple(each for each in shards if each.named or each.others or each.agents_only),
+        tuple(left_out),
+    )
 
 
-def _known_by_namespace(identities: Iterable[AgentIdentity], prefixes: tuple[str, ...]) -> Collection[str]:
+def _known_by_namespace(
+    identities: Iterable[AgentIdentity], prefixes: tuple[str, ...]
+) -> Collection[str]:
     """Usernames of ServiceAccounts that belong to exactly one identity, which has the account's
     name. `prefixes`: the namespaces, as usernames begin.
     """
@@ -134,7 +155,12 @@ def exact_usernames(subject: Subject) -> tuple[str, ...]:
 
     Empty if the subject may match several usernames, or has further conditions.
     """
-    if subject.groups or subject.extra or subject.kind is SubjectKind.GROUP or is_glob(subject.name):
+    if (
+        subject.groups
+        or subject.extra
+        or subject.kind is SubjectKind.GROUP
+        or is_glob(subject.name)
+    ):
         return ()
     if subject.kind is SubjectKind.SERVICE_ACCOUNT:
         return (f"{SERVICE_ACCOUNT}{subject.namespace}:{subject.name}",)
@@ -159,7 +185,9 @@ class _Hand:
     def take(self, identity: str, username: str, condition: str) -> bool:
         """False if it does not fit."""
         more = len(literal(identity)) + _AROUND + len(condition or literal(username))
-        if self.letters + more > SHARD_LETTERS or (username not in self.named and len(self.named) >= SHARD_NAMES):
+        if self.letters + more > SHARD_LETTERS or (
+            username not in self.named and len(self.named) >= SHARD_NAMES
+        ):
             return False
         self.letters += more
         if condition:

@@ -36,10 +36,26 @@ from countersign.policies.objects import (
 )
 from countersign.policies.shards import Shard
 from countersign.resources import levels
-from countersign.resources.guarded_kinds import AUTOSCALERS, BUILT_IN, KINDS, RUNNING, SCALED, SERVICES, SETTINGS, SHARED, STATEFUL_SETS
+from countersign.resources.guarded_kinds import (
+    AUTOSCALERS,
+    BUILT_IN,
+    KINDS,
+    RUNNING,
+    SCALED,
+    SERVICES,
+    SETTINGS,
+    SHARED,
+    STATEFUL_SETS,
+)
 from countersign.resources.names import GROUP, HEARTBEAT, LABEL_PROTECTED
 from countersign.resources.profile import Profile
-from countersign.resources.types import GroupResource, Mode, Protect, ProtectedEnvironment, ProtectFrom
+from countersign.resources.types import (
+    GroupResource,
+    Mode,
+    Protect,
+    ProtectedEnvironment,
+    ProtectFrom,
+)
 
 _NAMESPACE: Final = GroupResource("", "namespaces")
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
@@ -53,7 +69,10 @@ _BEYOND_AGENTS: Final = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
 
 
 def webhook_configuration(
-    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment], rules: Sequence[Json]
+    site: Site,
+    shards: Sequence[Shard],
+    environments: Sequence[ProtectedEnvironment],
+    rules: Sequence[Json],
 ) -> Guard:
     """The object named `countersign`. `rules`: the entries for the table of rules."""
     entries = [_agents(site, index, shard, environments) for index, shard in enumerate(shards)]
@@ -64,12 +83,26 @@ def webhook_configuration(
 
 
 def entry(
-    site: Site, name: str, rules: Sequence[Rule], conditions: Sequence[Json], *, protected: Sequence[str] = (), trial: bool = False
+    site: Site,
+    name: str,
+    rules: Sequence[Rule],
+    conditions: Sequence[Json],
+    *,
+    protected: Sequence[str] = (),
+    trial: bool = False,
 ) -> Json:
     """`trial`: nothing of what it is asked about is held back by anybody, so without an answer it
     passes, and soon.
     """
-    selector = {"matchExpressions": [{"key": LABEL_PROTECTED, "operator": "In", "values": list(protected)}]} if protected else {}
+    selector = (
+        {
+            "matchExpressions": [
+                {"key": LABEL_PROTECTED, "operator": "In", "values": list(protected)}
+            ]
+        }
+        if protected
+        else {}
+    )
     return {
         "name": f"{name}.{GROUP}",
         "clientConfig": client(site),
@@ -105,30 +138,48 @@ def _singly(site: Site, whole: Sequence[GroupResource]) -> tuple[list[GroupResou
     With `--cascade=orphan` what they own stays. Other kinds' controllers may delete it all the
     same.
     """
-    kinds = sorted({STATEFUL_SETS, *(kind for kind, _ in site.observed.objects)} - set(whole), key=str)
-    of_them = some(*(every(f"request.resource.group == {literal(kind.group)}", resource_in([kind.resource])) for kind in kinds))
+    kinds = sorted(
+        {STATEFUL_SETS, *(kind for kind, _ in site.observed.objects)} - set(whole), key=str
+    )
+    of_them = some(
+        *(
+            every(f"request.resource.group == {literal(kind.group)}", resource_in([kind.resource]))
+            for kind in kinds
+        )
+    )
     owns = some(
         'oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete"',
         f'oldObject.metadata.?uid.orValue("") in {literals(sorted(uid for _, uid in site.observed.objects))}',
     )
-    return kinds, some(negated(of_them), every(negated('request.?options.propagationPolicy.orValue("") == "Orphan"'), owns))
+    return kinds, some(
+        negated(of_them),
+        every(negated('request.?options.propagationPolicy.orValue("") == "Orphan"'), owns),
+    )
 
 
 # ── agents: by name, whatever the environments' labels say ────────────────────────────────────────
 
 
-def _agents(site: Site, index: int, shard: Shard, environments: Sequence[ProtectedEnvironment]) -> Json:
+def _agents(
+    site: Site, index: int, shard: Shard, environments: Sequence[ProtectedEnvironment]
+) -> Json:
     running = RUNNING | SHARED if _holds_running(site, environments) else ()
     whole = [*BUILT_IN, *running, *site.observed.kinds, *_listed(environments), *SETTINGS]
     singly, owns_data = _singly(site, whole)
     leaving = [Rule("", NAMESPACES, ["UPDATE"])] if _by_labels(environments) else []
-    rules = [*rules_for([*whole, *singly], ["DELETE"]), *leaving, Rule("apps", ["statefulsets/scale"], ["UPDATE"])]
+    rules = [
+        *rules_for([*whole, *singly], ["DELETE"]),
+        *leaving,
+        Rule("apps", ["statefulsets/scale"], ["UPDATE"]),
+    ]
     matters = some(every(operation("DELETE"), owns_data), _fewer_replicas(), _leaves(environments))
     conditions = [condition(AN_AGENT, shard.only), condition(MATTERS, matters)]
     return entry(site, f"agents-{index}", rules, conditions)
 
 
-_SCALING: Final = Rule("apps", [f"{kind.resource}/scale" for kind in SCALED], ["UPDATE"], "Namespaced")
+_SCALING: Final = Rule(
+    "apps", [f"{kind.resource}/scale" for kind in SCALED], ["UPDATE"], "Namespaced"
+)
 
 
 def _holds_running(site: Site, environments: Sequence[ProtectedEnvironment]) -> bool:
@@ -142,7 +193,10 @@ def _protects_running(environments: Sequence[ProtectedEnvironment]) -> bool:
 
 def _fewer_replicas() -> str:
     """Of a StatefulSet, which the subresource `scale` does not show. Zero is left out of it."""
-    return every(has_subresource("scale"), "object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)")
+    return every(
+        has_subresource("scale"),
+        "object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)",
+    )
 
 
 def _stops() -> str:
@@ -152,32 +206,54 @@ def _stops() -> str:
     """
     absent = f"({has_subresource('scale')} ? 0 : 1)"
     now, before = (f"{tree}.?spec.replicas.orValue({absent})" for tree in ("object", "oldObject"))
-    return every(operation("UPDATE"), 'request.resource.group == "apps"', f"{now} == 0", f"{before} > 0")
+    return every(
+        operation("UPDATE"), 'request.resource.group == "apps"', f"{now} == 0", f"{before} > 0"
+    )
 
 
 def _ends() -> str:
     """CEL: the update stops the object, or gives up the address of its load balancer, which the
     cloud then gives to somebody else.
     """
-    service = every('request.resource.group == ""', resource_in([SERVICES.resource]), has_subresource())
-    addressed = every(_is_balanced("oldObject"), "oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0")
-    return some(_stops(), every(operation("UPDATE"), service, addressed, negated(_is_balanced("object"))))
+    service = every(
+        'request.resource.group == ""', resource_in([SERVICES.resource]), has_subresource()
+    )
+    addressed = every(
+        _is_balanced("oldObject"), "oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0"
+    )
+    return some(
+        _stops(), every(operation("UPDATE"), service, addressed, negated(_is_balanced("object")))
+    )
 
 
 def _is_balanced(tree: str) -> str:
     return f'{tree}.?spec.type.orValue("") == "LoadBalancer"'
 
 
-def _written(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Json]:
+def _written(
+    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+) -> list[Json]:
     """What agents write that stops something, or may have claims of a StatefulSet deleted: a new
     one that says so, and autoscalers of any.
     """
-    drops = some(*(data.deletes(NEW, f"spec.{data.RETENTION}.{when}").cel for when in ("whenDeleted", "whenScaled")))
+    drops = some(
+        *(
+            data.deletes(NEW, f"spec.{data.RETENTION}.{when}").cel
+            for when in ("whenDeleted", "whenScaled")
+        )
+    )
     # KEDA also scales by an annotation.
-    changed = some("oldObject == null", "object.spec != oldObject.spec", "object.metadata.?annotations != oldObject.metadata.?annotations")
+    changed = some(
+        "oldObject == null",
+        "object.spec != oldObject.spec",
+        "object.metadata.?annotations != oldObject.metadata.?annotations",
+    )
     scales = every('object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', changed)
     running = _holds_running(site, environments)
-    rules = [Rule("apps", ["statefulsets"], ["CREATE"]), *rules_for(AUTOSCALERS, ["CREATE", "UPDATE"])]
+    rules = [
+        Rule("apps", ["statefulsets"], ["CREATE"]),
+        *rules_for(AUTOSCALERS, ["CREATE", "UPDATE"]),
+    ]
     rules += rules_for([*SCALED, SERVICES], ["UPDATE"]) if running else []
     matters = some(every(operation("CREATE"), drops), scales, _ends() if running else FALSE)
     conditions = [*by_agents(shards), condition("may-stop-or-drop-claims", matters)]
@@ -194,7 +270,13 @@ def _scaling(site: Site, shards: Sequence[Shard]) -> list[Json]:
     conditions = [*by_agents(shards), condition("stops-it", _stops())]
     return [
         {
-            **entry(site, name, [Rule("apps", ["deployments/scale"], ["UPDATE"])], conditions, trial=inside),
+            **entry(
+                site,
+                name,
+                [Rule("apps", ["deployments/scale"], ["UPDATE"])],
+                conditions,
+                trial=inside,
+            ),
             "namespaceSelector": in_namespaces({"kube-system"}, "In" if inside else "NotIn"),
         }
         for name, inside in (("agents-scaling", False), ("agents-scaling-system", True))
@@ -206,7 +288,11 @@ def _by_labels(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEn
     return [
         each
         for each in environments
-        if {*each.selector.match_labels, *(requirement.key for requirement in each.selector.match_expressions)} - {_NAME_LABEL}
+        if {
+            *each.selector.match_labels,
+            *(requirement.key for requirement in each.selector.match_expressions),
+        }
+        - {_NAME_LABEL}
     ]
 
 
@@ -214,7 +300,12 @@ def _leaves(environments: Sequence[ProtectedEnvironment]) -> str:
     """An update that takes a namespace out of an environment; of very many environments, any that
     changes its labels.
     """
-    exact = some(*(every(covers(env, "oldObject"), negated(covers(env, "object"))) for env in _by_labels(environments)))
+    exact = some(
+        *(
+            every(covers(env, "oldObject"), negated(covers(env, "object")))
+            for env in _by_labels(environments)
+        )
+    )
     return every(operation("UPDATE"), exact if len(exact) <= _ROOM else _other_labels())
 
 
@@ -231,7 +322,9 @@ def _other_labels() -> str:
 # ── people and everyone: by what they touch ───────────────────────────────────────────────────────
 
 
-def _people(site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]) -> list[Json]:
+def _people(
+    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+) -> list[Json]:
     """Operators and storage drivers must add owners and release volumes, so machines may.
 
     The webhook is asked when people do it.
@@ -240,10 +333,17 @@ def _people(site: Site, shards: Sequence[Shard], environments: Sequence[Protecte
     an answer.
     """
     entries: list[Json] = []
-    for name, who, held_by in (("people", is_human(), _BEYOND_AGENTS), ("everyone", is_machine(), (ProtectFrom.EVERYONE,))):
+    for name, who, held_by in (
+        ("people", is_human(), _BEYOND_AGENTS),
+        ("everyone", is_machine(), (ProtectFrom.EVERYONE,)),
+    ):
         whose = [condition("a-requester-held-back", who), *_not_agents(shards)]
         strict, trial = (
-            [environment for environment in environments if environment.protect_from in held_by and environment.mode is mode]
+            [
+                environment
+                for environment in environments
+                if environment.protect_from in held_by and environment.mode is mode
+            ]
             for mode in (Mode.ENFORCE, Mode.AUDIT)
         )
         enforced, tried = levels.enforced(held_by), levels.on_trial(held_by)
@@ -253,9 +353,15 @@ def _people(site: Site, shards: Sequence[Shard], environments: Sequence[Protecte
             entries += _beyond_agents(site, name, whose, strict, enforced)
         if trial:
             entries += _beyond_agents(site, f"{name}-trial", whose, trial, tried, beside=strict)
-            if more := [kind for kind in _listed(trial) if strict and kind not in _asked_about(site, strict)]:
+            if more := [
+                kind for kind in _listed(trial) if strict and kind not in _asked_about(site, strict)
+            ]:
                 rules = rules_for(more, ["DELETE"], "Namespaced")
-                entries.append(entry(site, f"{name}-trial-listed", rules, whose, protected=enforced, trial=True))
+                entries.append(
+                    entry(
+                        site, f"{name}-trial-listed", rules, whose, protected=enforced, trial=True
+                    )
+                )
     return entries
 
 
@@ -278,19 +384,29 @@ def _beyond_agents(
     running = RUNNING if by_people and _protects_running(holding) else ()
     singly, owns_data = _singly(site, [*whole, *running])
     asked = _asked_about(site, beside) if beside else frozenset()
-    of_cluster = [kind for kind in (*_OF_THE_CLUSTER, *whole) if kind == _NAMESPACE or kind not in asked]
+    of_cluster = [
+        kind for kind in (*_OF_THE_CLUSTER, *whole) if kind == _NAMESPACE or kind not in asked
+    ]
     held = _held_namespace(holding, deleting)
     only_here = every(held, negated(_held_namespace(beside, deleting))) if beside else held
     other_kind = negated(every('request.resource.group == ""', resource_in(["namespaces"])))
     narrowed = [*whose, condition(HELD_NAMESPACE, some(every(deleting, other_kind), only_here))]
-    inside = [*whose, condition(MATTERS, some(every(owns_data, deleting), _ends() if running else FALSE))]
+    inside = [
+        *whose,
+        condition(MATTERS, some(every(owns_data, deleting), _ends() if running else FALSE)),
+    ]
     trial = holding[0].mode is Mode.AUDIT
     return [
         entry(site, name, _cluster_rules(of_cluster, operations), narrowed, trial=trial),
         entry(
             site,
             f"{name}-inside",
-            [*rules_for(_with_status([*_INSIDE, *whole, *running, *singly]), operations, "Namespaced"), *([_SCALING] if running else [])],
+            [
+                *rules_for(
+                    _with_status([*_INSIDE, *whole, *running, *singly]), operations, "Namespaced"
+                ),
+                *([_SCALING] if running else []),
+            ],
             inside,
             protected=protected,
             trial=trial,
@@ -298,8 +414,14 @@ def _beyond_agents(
     ]
 
 
-def _asked_about(site: Site, environments: Sequence[ProtectedEnvironment]) -> frozenset[GroupResource]:
-    return BUILT_IN.union(site.observed.kinds, _listed(environments), RUNNING if _protects_running(environments) else ())
+def _asked_about(
+    site: Site, environments: Sequence[ProtectedEnvironment]
+) -> frozenset[GroupResource]:
+    return BUILT_IN.union(
+        site.observed.kinds,
+        _listed(environments),
+        RUNNING if _protects_running(environments) else (),
+    )
 
 
 def _not_agents(shards: Sequence[Shard]) -> list[Json]:
@@ -311,7 +433,10 @@ def _not_agents(shards: Sequence[Shard]) -> list[Json]:
 
 
 def _cluster_rules(kinds: Sequence[GroupResource], operations: Sequence[str]) -> list[Rule]:
-    return [*rules_for(_with_status(kinds), operations, "Cluster"), Rule("", NAMESPACES, ["UPDATE"], "Cluster")]
+    return [
+        *rules_for(_with_status(kinds), operations, "Cluster"),
+        Rule("", NAMESPACES, ["UPDATE"], "Cluster"),
+    ]
 
 
 def _with_status(kinds: Sequence[GroupResource]) -> list[GroupResource]:
@@ -321,8 +446,14 @@ def _with_status(kinds: Sequence[GroupResource]) -> list[GroupResource]:
 
 def _gives_up() -> str:
     """An update after which a controller deletes the object or its contents."""
-    volume = every('request.resource.group == ""', resource_in(["persistentvolumes"]), (data.LOSES_DISK | data.LOSES_CLAIM).cel)
-    return every(operation("UPDATE"), some(data.GAINS_OWNER.cel, volume, has_subresource("finalize")))
+    volume = every(
+        'request.resource.group == ""',
+        resource_in(["persistentvolumes"]),
+        (data.LOSES_DISK | data.LOSES_CLAIM).cel,
+    )
+    return every(
+        operation("UPDATE"), some(data.GAINS_OWNER.cel, volume, has_subresource("finalize"))
+    )
 
 
 def _held_namespace(environments: Sequence[ProtectedEnvironment], deleting: str) -> str:
@@ -338,11 +469,21 @@ def _own(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]
     writing = Rule(GROUP, OWN_KINDS, ["CREATE", "UPDATE"], "Cluster")
     deleting = Rule(GROUP, ["agentidentities", "protectedenvironments"], ["DELETE"], "Cluster")
     held, tried = (_held_deletion(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT))
-    matters = some(operation("CREATE"), every(operation("UPDATE"), _spec_changed()), every(operation("DELETE"), held))
-    entries = [entry(site, "own", [writing, deleting], [_not_builtin(), condition(MATTERS, matters)])]
-    if any(each.mode is Mode.AUDIT and each.protect_from in _BEYOND_AGENTS for each in environments):
+    matters = some(
+        operation("CREATE"),
+        every(operation("UPDATE"), _spec_changed()),
+        every(operation("DELETE"), held),
+    )
+    entries = [
+        entry(site, "own", [writing, deleting], [_not_builtin(), condition(MATTERS, matters)])
+    ]
+    if any(
+        each.mode is Mode.AUDIT and each.protect_from in _BEYOND_AGENTS for each in environments
+    ):
         only_tried = condition("held-by-a-trial-alone", every(tried, negated(held)))
-        entries.append(entry(site, "own-trial", [deleting], [_not_builtin(), only_tried], trial=True))
+        entries.append(
+            entry(site, "own-trial", [deleting], [_not_builtin(), only_tried], trial=True)
+        )
     return entries
 
 
@@ -361,14 +502,21 @@ def _held_deletion(environments: Sequence[ProtectedEnvironment], mode: Mode) -> 
     """
     whose = 'oldObject.?spec.protectFrom.orValue("")'
     in_mode = f'oldObject.?spec.mode.orValue("{Mode.ENFORCE}") == "{mode}"'
-    environment = every(in_mode, some(f'{whose} == "Everyone"', every(f'{whose} == "People"', is_human())))
-    levels_held = {environment.protect_from for environment in environments if environment.mode is mode}
+    environment = every(
+        in_mode, some(f'{whose} == "Everyone"', every(f'{whose} == "People"', is_human()))
+    )
+    levels_held = {
+        environment.protect_from for environment in environments if environment.mode is mode
+    }
     identity = FALSE
     if ProtectFrom.EVERYONE in levels_held:
         identity = TRUE
     elif ProtectFrom.PEOPLE in levels_held:
         identity = is_human()
-    return some(every(resource_in(["protectedenvironments"]), environment), every(resource_in(["agentidentities"]), identity))
+    return some(
+        every(resource_in(["protectedenvironments"]), environment),
+        every(resource_in(["agentidentities"]), identity),
+    )
 
 
 def _approvals(site: Site) -> Json:
@@ -380,8 +528,13 @@ def _heartbeat(site: Site) -> Json:
     """Dry runs of the operator alone, by which it sees what the API server sees of the webhook
     (operator/outage.py).
     """
-    dry_run = every("request.?dryRun.orValue(false)", f"request.userInfo.username == {literal(site.operator)}")
+    dry_run = every(
+        "request.?dryRun.orValue(false)", f"request.userInfo.username == {literal(site.operator)}"
+    )
     made = entry(
-        site, HEARTBEAT, [Rule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")], [condition("a-heartbeat", dry_run)]
+        site,
+        HEARTBEAT,
+        [Rule(GROUP, ["protectedenvironments/status"], ["UPDATE"], "Cluster")],
+        [condition("a-heartbeat", dry_run)],
     )
     return {**made, "clientConfig": client(site, f"/{HEARTBEAT}"), "timeoutSeconds": 3}

@@ -92,7 +92,9 @@ async def _listen(parts: Operator) -> web.AppRunner:
 
     async def readyz(_: web.Request) -> web.Response:
         if parts.lease.held and not all(loop.done_once for loop in parts.loops):
-            return web.Response(status=503, text="leading, but the first reconcile round has not finished\n")
+            return web.Response(
+                status=503, text="leading, but the first reconcile round has not finished\n"
+            )
         return web.Response(text="leading\n" if parts.lease.held else "standing by\n")
 
     async def metrics(_: web.Request) -> web.Response:
@@ -100,7 +102,9 @@ async def _listen(parts: Operator) -> web.AppRunner:
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     app = web.Application()
-    app.add_routes([web.get("/livez", livez), web.get("/readyz", readyz), web.get("/metrics", metrics)])
+    app.add_routes(
+        [web.get("/livez", livez), web.get("/readyz", readyz), web.get("/metrics", metrics)]
+    )
     runner = web.AppRunner(app, access_log=None)
     await runner.setup()
     await web.TCPSite(runner, parts.settings.listen_host, parts.settings.listen_port).start()

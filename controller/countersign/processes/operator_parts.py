@@ -94,7 +94,14 @@ def build_operator(settings: Settings) -> Operator:
     owners = _data_owners(base)
     strengths, postures = _escalation(base)
     tampering, keeper = _tampering(base)
-    outage = Outage(base.api, base.clock, base.notices, base.metrics, namespace=settings.namespace, wake=base.urgent.set)
+    outage = Outage(
+        base.api,
+        base.clock,
+        base.notices,
+        base.metrics,
+        namespace=settings.namespace,
+        wake=base.urgent.set,
+    )
     certificate = _certificate(base)
     guards = _guards(base, keeper, strengths, owners)
     protection = _protection(base, guards, certificate, outage)
@@ -109,7 +116,12 @@ def build_operator(settings: Settings) -> Operator:
     )
     # Tampering first: a guard that is put back belongs to the lockdown that stands.
     holding = (outage, tampering, protection)
-    telling = (bulletin, *_change_requests(base, guards), Drift(base.api, base.notices, base.metrics), *_messages(base, senders))
+    telling = (
+        bulletin,
+        *_change_requests(base, guards),
+        Drift(base.api, base.notices, base.metrics),
+        *_messages(base, senders),
+    )
     definitions = PackagedDefinitions(base.api, base.clock)
     return Operator(
         settings=settings,
@@ -121,7 +133,15 @@ def build_operator(settings: Settings) -> Operator:
         events=_events(base),
         owners=owners,
         loops=(
-            Upkeep("guards", base.state, holding, base.clock, base.metrics, base.urgent, definitions=definitions),
+            Upkeep(
+                "guards",
+                base.state,
+                holding,
+                base.clock,
+                base.metrics,
+                base.urgent,
+                definitions=definitions,
+            ),
             Upkeep("records", base.state, telling, base.clock, base.metrics, base.woken),
         ),
         postures=postures,
@@ -147,13 +167,19 @@ class _Base:
         self.owner = ChartRole(self.api)
         self.statuses = StatusBoard(self.api, self.clock)
         self.notices = ApiNotices(self.api, self.clock)
-        self.records = StreamDecisionLog(replica=settings.replica, version=VERSION, clock=self.clock)
+        self.records = StreamDecisionLog(
+            replica=settings.replica, version=VERSION, clock=self.clock
+        )
         ours = [path_of(plural) for plural in ClusterStore.plurals() if plural != "namespaces"]
         # kopf watches our settings. For guards it would be too slow, and of tens of thousands of
         # change requests it would keep each one whole.
         by_kopf = [path_of(kind.resource) for kind in SETTINGS]
-        self.watches = Informer(self.api, self.clock, stale_after=settings.stale_after.total_seconds(), brought=by_kopf)
-        self.state = WatchedState(self.watches, ClusterStore(settings.cluster_name, settings.page), whole=True)
+        self.watches = Informer(
+            self.api, self.clock, stale_after=settings.stale_after.total_seconds(), brought=by_kopf
+        )
+        self.state = WatchedState(
+            self.watches, ClusterStore(settings.cluster_name, settings.page), whole=True
+        )
         self.live = ApiLiveLook(self.api, self.state.snapshot)
         self.urgent, self.woken = asyncio.Event(), asyncio.Event()
         for path in ours:
@@ -170,8 +196,23 @@ class _Base:
 def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, ...]:
     settings = base.settings
     objects = KeptObjects(base.api, base.watches, namespace=settings.namespace, wake=base.woken.set)
-    shown = Shown(base.api, base.clock, base.watches, objects, site=lambda: guards.site, wake=base.woken.set, keeps=settings.history)
-    room = Room(base.api, base.clock, base.watches, objects, namespace=settings.namespace, size=settings.history_mib * 2**20)
+    shown = Shown(
+        base.api,
+        base.clock,
+        base.watches,
+        objects,
+        site=lambda: guards.site,
+        wake=base.woken.set,
+        keeps=settings.history,
+    )
+    room = Room(
+        base.api,
+        base.clock,
+        base.watches,
+        objects,
+        namespace=settings.namespace,
+        size=settings.history_mib * 2**20,
+    )
     base.watches.follow(room.path, room.hear, metadata=True)
     history = History(settings.history, settings.history_secrets, shown.follows, room.erase)
     kept = KeptDeletions(base.api, base.clock, base.live, base.statuses, objects, history)
@@ -196,7 +237,15 @@ def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...
     post = ApprisePost()
     outbox = Outbox(post, senders, base.metrics)
     known = KnownAddresses(base.api, base.owner, namespace=base.settings.namespace)
-    addresses = AddressChanges(base.clock, post, outbox, known, base.notices, base.metrics, folder=base.settings.notifications)
+    addresses = AddressChanges(
+        base.clock,
+        post,
+        outbox,
+        known,
+        base.notices,
+        base.metrics,
+        folder=base.settings.notifications,
+    )
     signatures = SignaturesTold(base.clock, base.statuses, outbox, lambda: addresses.book)
     base.watches.follow(path_of("approvals"), signatures.observe)
     told = PeopleTold(base.clock, base.statuses, outbox, lambda: addresses.book)
@@ -212,13 +261,18 @@ def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...
 
 
 def _data_owners(base: _Base) -> DataOwners:
-    owners = DataOwners(lambda: Ancestry(base.api, partial(base.live.target, timeout=_READ_SECONDS)), base.urgent.set)
+    owners = DataOwners(
+        lambda: Ancestry(base.api, partial(base.live.target, timeout=_READ_SECONDS)),
+        base.urgent.set,
+    )
     base.watches.follow("/api/v1/persistentvolumeclaims", owners.hear, metadata=True)
     base.watches.follow(path_of("namespaces"), owners.hear)
     return owners
 
 
-def _guards(base: _Base, keeper: GuardKeeper, strengths: Strengths, owners: DataOwners) -> CompiledGuards:
+def _guards(
+    base: _Base, keeper: GuardKeeper, strengths: Strengths, owners: DataOwners
+) -> CompiledGuards:
     settings = base.settings
     return CompiledGuards(
         base.api,
@@ -234,7 +288,9 @@ def _guards(base: _Base, keeper: GuardKeeper, strengths: Strengths, owners: Data
     )
 
 
-def _protection(base: _Base, guards: CompiledGuards, certificate: Rollover, outage: Outage) -> Protection:
+def _protection(
+    base: _Base, guards: CompiledGuards, certificate: Rollover, outage: Outage
+) -> Protection:
     return Protection(
         base.api,
         base.clock,
@@ -259,11 +315,22 @@ def _escalation(base: _Base) -> tuple[Strengths, Postures]:
             settings.namespace,
             settings.profile,
             any(environment.mode is Mode.ENFORCE for environment in snapshot.environments.values()),
-            frozenset(name for name, identity in snapshot.identities.items() if settings.policy_jail and is_jailed(identity)),
+            frozenset(
+                name
+                for name, identity in snapshot.identities.items()
+                if settings.policy_jail and is_jailed(identity)
+            ),
         )
 
     rights = RightsBook(base.watches)
-    postures = Postures(base.state, rights, ApiAccess(base.api), Told(base.statuses, base.notices, base.metrics), base.clock, terms)
+    postures = Postures(
+        base.state,
+        rights,
+        ApiAccess(base.api),
+        Told(base.statuses, base.notices, base.metrics),
+        base.clock,
+        terms,
+    )
     for path in (path_of("agentidentities"), *map(rbac_path, RBAC)):
         base.watches.follow(path, lambda *_: postures.wake())
         base.watches.follow(path, lambda *_: base.urgent.set())
@@ -295,7 +362,9 @@ def _tampering(base: _Base) -> tuple[Tampering, GuardKeeper]:
         number=lambda: uuid4().hex[:8],
         lockdown=base.settings.lockdown_after_tampering,
     )
-    return tampering, GuardKeeper(base.api, base.clock, base.watches, told=tampering.repaired, wake=base.urgent.set)
+    return tampering, GuardKeeper(
+        base.api, base.clock, base.watches, told=tampering.repaired, wake=base.urgent.set
+    )
 
 
 # ── the process itself ────────────────────────────────────────────────────────────────────────────
@@ -307,7 +376,9 @@ def _certificate(base: _Base) -> Rollover:
         base.api,
         base.clock,
         base.owner,
-        OwnAuthority(base.api, namespace=settings.namespace, name=settings.webhook_host) if settings.own_certificate else None,
+        OwnAuthority(base.api, namespace=settings.namespace, name=settings.webhook_host)
+        if settings.own_certificate
+        else None,
         base.metrics,
         namespace=settings.namespace,
         name=settings.webhook_host,
@@ -316,7 +387,14 @@ def _certificate(base: _Base) -> Rollover:
 
 def _lease(base: _Base) -> Lease:
     identity = f"{base.settings.replica}_{uuid4().hex[:12]}"
-    return Lease(base.api, base.clock, base.owner, namespace=base.settings.namespace, name="countersign-operator", identity=identity)
+    return Lease(
+        base.api,
+        base.clock,
+        base.owner,
+        namespace=base.settings.namespace,
+        name="countersign-operator",
+        identity=identity,
+    )
 
 
 def _events(base: _Base) -> KopfEvents:

@@ -28,7 +28,10 @@ def run_page(settings: Settings) -> int:
 async def _serve(settings: Settings) -> int:
     clock, api, book = SystemClock(), build_api(settings, "page"), Book(settings.page_host)
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
-    followed = {path_of("changerequests"): book.take_request, path_of("reviewers"): book.take_reviewer}
+    followed = {
+        path_of("changerequests"): book.take_request,
+        path_of("reviewers"): book.take_reviewer,
+    }
     for path, listener in followed.items():
         watches.follow(path, listener)
 
@@ -39,7 +42,14 @@ async def _serve(settings: Settings) -> int:
             return str(error)
         return ""
 
-    app = application(book, Desk(api, book, clock), clock, host=settings.page_host, local=settings.page_local[1], ready=ready)
+    app = application(
+        book,
+        Desk(api, book, clock),
+        clock,
+        host=settings.page_host,
+        local=settings.page_local[1],
+        ready=ready,
+    )
     web = Server(app, None, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET
     listening = [socket.create_server((settings.listen_host, settings.listen_port), family=family)]

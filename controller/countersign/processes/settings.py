@@ -20,7 +20,9 @@ from countersign.resources.profile import Profile
 
 _ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _LEVELS: Final = ("debug", "info", "warning", "error")
-_BY_OTHERS: Final = "With COUNTERSIGN_OWN_CERTIFICATE=false, others fill the Secret countersign-webhook-tls."
+_BY_OTHERS: Final = (
+    "With COUNTERSIGN_OWN_CERTIFICATE=false, others fill the Secret countersign-webhook-tls."
+)
 _WITHOUT_EFFECT: Final = {
     "CERTIFICATE_CA": _BY_OTHERS,
     "CERTIFICATE_SECRET": _BY_OTHERS,
@@ -96,7 +98,11 @@ class Settings:
         """The page on which people sign with passkeys."""
         if not self.page_host:
             return None
-        return Page(self.page_host, f"system:serviceaccount:{self.namespace}:countersign-page", self.page_keys_last)
+        return Page(
+            self.page_host,
+            f"system:serviceaccount:{self.namespace}:countersign-page",
+            self.page_keys_last,
+        )
 
     @property
     def webhook_host(self) -> str:
@@ -184,11 +190,18 @@ def api_of(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
     except ValueError as error:
         raise SettingsError(f"COUNTERSIGN_API_SERVER={server!r}: {error}.") from error
     ca_file = environment.get("COUNTERSIGN_API_CA_FILE") or str(_ACCOUNT / "ca.crt")
-    return server, Path(ca_file), Path(environment.get("COUNTERSIGN_TOKEN_FILE") or str(_ACCOUNT / "token"))
+    return (
+        server,
+        Path(ca_file),
+        Path(environment.get("COUNTERSIGN_TOKEN_FILE") or str(_ACCOUNT / "token")),
+    )
 
 
 def _in_cluster(environment: Mapping[str, str]) -> str | None:
-    host, port = environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT", "443")
+    host, port = (
+        environment.get("KUBERNETES_SERVICE_HOST"),
+        environment.get("KUBERNETES_SERVICE_PORT", "443"),
+    )
     if not host:
         return None
     return f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
@@ -222,9 +235,12 @@ def _dns_label(text: str) -> str:
 def _host(text: str) -> str:
     """Not `localhost`: any local program could serve a page there, and ask for signatures."""
     if text and not re.fullmatch(
-        r"(?=.{4,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.[a-z][-a-z0-9]*[a-z0-9]", text
+        r"(?=.{4,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.[a-z][-a-z0-9]*[a-z0-9]",
+        text,
     ):
-        raise ValueError("give the host name of the page without https:// and port, such as countersign.example.com")
+        raise ValueError(
+            "give the host name of the page without https:// and port, such as countersign.example.com"
+        )
     return text
 
 
@@ -237,7 +253,9 @@ def _cluster_name(text: str) -> str:
 def _owners(text: str) -> tuple[str, ...]:
     owners = tuple(part.strip() for part in text.split(",") if part.strip())
     if not all(re.fullmatch(r"[a-z0-9][-a-z0-9.]*/[A-Z][A-Za-z0-9]*", owner) for owner in owners):
-        raise ValueError("give GROUP/KIND, such as capsule.clastix.io/Tenant, with commas between several")
+        raise ValueError(
+            "give GROUP/KIND, such as capsule.clastix.io/Tenant, with commas between several"
+        )
     return owners
 
 

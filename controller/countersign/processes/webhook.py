@@ -65,7 +65,12 @@ def build_webhook(settings: Settings) -> Webhook:
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
     state = WatchedState(watches, ClusterStore(settings.cluster_name, settings.page))
     metrics = PrometheusMetrics(version=VERSION)
-    metrics.gauge("countersign_state_age_seconds", "Seconds since the last sign of life of each kind's watch.", "resource", watches.ages)
+    metrics.gauge(
+        "countersign_state_age_seconds",
+        "Seconds since the last sign of life of each kind's watch.",
+        "resource",
+        watches.ages,
+    )
     metrics.gauge(
         "countersign_clock_ahead_seconds",
         "How far this process's clock is ahead of another's.",
@@ -83,7 +88,12 @@ def build_webhook(settings: Settings) -> Webhook:
     )
     judge = Judge(
         outside.parsers,
-        Terms(cool_off=settings.cool_off, our_namespace=settings.namespace, profile=settings.profile, glass_ahead=settings.glass_ahead),
+        Terms(
+            cool_off=settings.cool_off,
+            our_namespace=settings.namespace,
+            profile=settings.profile,
+            glass_ahead=settings.glass_ahead,
+        ),
     )
     certificate = ServingCertificate(
         api,
@@ -100,10 +110,22 @@ def build_webhook(settings: Settings) -> Webhook:
         certificate.ends,
     )
     requests = ApiRequests(api, lambda: log.position)
-    opening = Opening(requests, ttl=settings.request_ttl, bounds=Bounds(settings.max_open_requests), remember=settings.stale_after)
+    opening = Opening(
+        requests,
+        ttl=settings.request_ttl,
+        bounds=Bounds(settings.max_open_requests),
+        remember=settings.stale_after,
+    )
     road = Road(api, outside, judge, namespace=settings.namespace).refusal
     recorder = Recorder(
-        api, state, clock, metrics.registry, namespace=settings.namespace, judge=judge, road=road, contents=settings.history_secrets
+        api,
+        state,
+        clock,
+        metrics.registry,
+        namespace=settings.namespace,
+        judge=judge,
+        road=road,
+        contents=settings.history_secrets,
     )
     history = recorder if settings.history else None
     return Webhook(
@@ -113,16 +135,23 @@ def build_webhook(settings: Settings) -> Webhook:
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
         review=Review(
-            replace(outside, history=history), judge, opening, Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)), clock)
+            replace(outside, history=history),
+            judge,
+            opening,
+            Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)), clock),
         ),
         history=history,
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
     )
 
 
-def _authorizer(settings: Settings, outside: Outside, metrics: PrometheusMetrics) -> Mapping[str, tuple[Counters, Answer]]:
+def _authorizer(
+    settings: Settings, outside: Outside, metrics: PrometheusMetrics
+) -> Mapping[str, tuple[Counters, Answer]]:
     counters = AccessCounters(metrics.registry)
-    service = Authorizing(outside.state, outside.clock, outside.log, counters, our_namespace=settings.namespace)
+    service = Authorizing(
+        outside.state, outside.clock, outside.log, counters, our_namespace=settings.namespace
+    )
     return {PATH: (counters, authorizing(service, counters))}
 
 
@@ -141,7 +170,10 @@ async def _serve(settings: Settings) -> int:
         parts.review,
         parts.metrics,
         ready=[parts.certificate.ready, parts.reach.ready],
-        others={DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)), **parts.authorizer},
+        others={
+            DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)),
+            **parts.authorizer,
+        },
         history=parts.history,
         callers=frozenset(settings.client_names),
     )
@@ -157,7 +189,9 @@ async def _serve(settings: Settings) -> int:
     try:
         done, _ = await asyncio.wait([serving, *background], return_when=asyncio.FIRST_COMPLETED)
         for task in done - {serving}:
-            _log.critical("%s ended: stopping the webhook", task.get_name(), exc_info=task.exception())
+            _log.critical(
+                "%s ended: stopping the webhook", task.get_name(), exc_info=task.exception()
+            )
         web.should_exit = True
         await serving
         return 0 if serving in done else 1

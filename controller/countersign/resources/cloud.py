@@ -56,4 +56,9 @@ class CloudAccount:
         Another role or a shorter session would mislead reviewers.
         """
         is_same = (str(self), self.role, self.audience) == (str(old), old.role, old.audience)
-        return is_same and not self.unsigned and self.session >= old.session and self.use_within <= old.use_within
+        return (
+            is_same
+            and not self.unsigned
+            and self.session >= old.session
+            and self.use_within <= old.use_within
+        )

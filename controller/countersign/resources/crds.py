@@ -39,7 +39,10 @@ def _manifest(kind: Kind) -> Schema:
         "metadata": {
             "name": kind.resource,
             "annotations": dict(_LEFT_TO_THE_OPERATOR),
-            "labels": {"app.kubernetes.io/name": "countersign", "app.kubernetes.io/part-of": "countersign"},
+            "labels": {
+                "app.kubernetes.io/name": "countersign",
+                "app.kubernetes.io/part-of": "countersign",
+            },
         },
         "spec": {
             "group": GROUP,
@@ -92,7 +95,11 @@ def _root(kind: Kind) -> Schema:
         "description": kind.description,
         "required": ["spec"],
         "properties": {
-            "apiVersion": {"type": "string", "maxLength": 128, "description": f"{GROUP}/{VERSION}."},
+            "apiVersion": {
+                "type": "string",
+                "maxLength": 128,
+                "description": f"{GROUP}/{VERSION}.",
+            },
             "kind": {"type": "string", "maxLength": 64, "description": kind.kind},
             "metadata": {"type": "object"},
             "spec": _structural(spec, spec.get("$defs", {})) | kind.spec_extra,
@@ -139,10 +146,14 @@ def _resolved(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
     """References and `X | None` replaced by what they stand for; what stands beside them wins."""
     if "$ref" in schema:
         target = defs[schema["$ref"].removeprefix("#/$defs/")]
-        return _resolved(target, defs) | {key: value for key, value in schema.items() if key != "$ref"}
+        return _resolved(target, defs) | {
+            key: value for key, value in schema.items() if key != "$ref"
+        }
     if "anyOf" in schema:
         (only,) = (option for option in schema["anyOf"] if option.get("type") != "null")
-        return _resolved(only, defs) | {key: value for key, value in schema.items() if key != "anyOf"}
+        return _resolved(only, defs) | {
+            key: value for key, value in schema.items() if key != "anyOf"
+        }
     return dict(schema)
 
 

@@ -48,13 +48,17 @@ def digest_written(new: JsonObject, *, generation: bool = False) -> str:
     """A write binds everything except status, metadata set by the server, and our own labels and
     annotations.
     """
-    metadata = {key: value for key, value in mapping(new, "metadata").items() if key not in _SERVER_SET}
+    metadata = {
+        key: value for key, value in mapping(new, "metadata").items() if key not in _SERVER_SET
+    }
     for marks in ("labels", "annotations"):
         kept = {key: value for key, value in mapping(metadata, marks).items() if not _is_ours(key)}
         metadata.pop(marks, None)
         if kept:
             metadata[marks] = kept
-    bound = {key: value for key, value in new.items() if key not in ("status", "metadata")} | {"metadata": metadata}
+    bound = {key: value for key, value in new.items() if key not in ("status", "metadata")} | {
+        "metadata": metadata
+    }
     if _is_ours(text(new, "apiVersion")):
         bound["apiVersion"] = SIGNED_AS
     if generation:

@@ -17,7 +17,10 @@ CLAIMS: Final = GroupResource("", "persistentvolumeclaims")
 DEFINITIONS: Final = GroupResource("apiextensions.k8s.io", "customresourcedefinitions")
 STATEFUL_SETS: Final = GroupResource("apps", "statefulsets")
 SERVICES: Final = GroupResource("", "services")
-AUTOSCALERS: Final = (GroupResource("autoscaling", "horizontalpodautoscalers"), GroupResource("keda.sh", "scaledobjects"))
+AUTOSCALERS: Final = (
+    GroupResource("autoscaling", "horizontalpodautoscalers"),
+    GroupResource("keda.sh", "scaledobjects"),
+)
 IDENTITIES: Final = GroupResource(GROUP, "agentidentities")
 REVIEWERS: Final = GroupResource(GROUP, "reviewers")
 ENVIRONMENTS: Final = GroupResource(GROUP, "protectedenvironments")
@@ -96,7 +99,10 @@ DELETIONS: Final = (
 )
 """Deletions of these kinds are guarded. Environments list more."""
 
-_OF_OTHERS: Final = tuple(GuardedKind(row.resource, row.words, namespaced=row.namespaced, losses=None) for row in DATA_OWNERS.values())
+_OF_OTHERS: Final = tuple(
+    GuardedKind(row.resource, row.words, namespaced=row.namespaced, losses=None)
+    for row in DATA_OWNERS.values()
+)
 
 _OURS: Final = (
     GuardedKind(IDENTITIES, "agent identity", signed="agentidentity"),
@@ -105,7 +111,9 @@ _OURS: Final = (
 )
 """Our settings. Changes that remove protection are guarded (decision/setting_changes.py)."""
 
-KINDS: Final[Mapping[GroupResource, GuardedKind]] = {row.resource: row for row in (*DELETIONS, *_OF_OTHERS, *_OURS)}
+KINDS: Final[Mapping[GroupResource, GuardedKind]] = {
+    row.resource: row for row in (*DELETIONS, *_OF_OTHERS, *_OURS)
+}
 BUILT_IN: Final = frozenset(row.resource for row in (*DELETIONS, *_OF_OTHERS) if not row.runs)
 """Kinds that hold or own data."""
 

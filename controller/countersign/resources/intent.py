@@ -32,7 +32,9 @@ class Plan:
 
     @property
     def unlisted(self) -> Counter[str]:
-        return Counter({action: self.counts.get(action, 0) for action in LISTED}) - Counter(action for action, _ in self.listed)
+        return Counter({action: self.counts.get(action, 0) for action in LISTED}) - Counter(
+            action for action, _ in self.listed
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,11 +55,20 @@ def parse_intent(annotation: str) -> Intent | None:
         return None
     match document:
         case {"plan": {"counts": dict(counts), "listed": list(listed), "digest": str(digest)}}:
-            if not all(action in ACTIONS and type(count) is int and 0 <= count < 1 << 31 for action, count in counts.items()):
+            if not all(
+                action in ACTIONS and type(count) is int and 0 <= count < 1 << 31
+                for action, count in counts.items()
+            ):
                 return None
-            gravest = [action for action in LISTED for _ in range(min(counts.get(action, 0), MOST_LISTED))][:MOST_LISTED]
+            gravest = [
+                action for action in LISTED for _ in range(min(counts.get(action, 0), MOST_LISTED))
+            ][:MOST_LISTED]
             is_listed = len(listed) == len(gravest) and all(map(_is_entry, listed, gravest))
-            return Intent(Plan(counts, tuple(map(tuple, listed)), digest)) if is_listed and re.fullmatch("[0-9a-f]{64}", digest) else None
+            return (
+                Intent(Plan(counts, tuple(map(tuple, listed)), digest))
+                if is_listed and re.fullmatch("[0-9a-f]{64}", digest)
+                else None
+            )
         case {"command": str(command)} if is_line(command):
             return Intent(command=command)
         case _:

@@ -8,7 +8,16 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.kube.document import Json, JsonObject, canonical, items, mapping, parse, strings, text
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    canonical,
+    items,
+    mapping,
+    parse,
+    strings,
+    text,
+)
 from countersign.kube.times import parse_time, render_time
 from countersign.resources.names import (
     ANNOTATION_DISCARD,
@@ -48,7 +57,15 @@ class KeptMark:
     def written(self) -> str:
         claim = {"name": self.claim, "namespace": self.namespace, "uid": self.uid}
         made = {"maker": self.maker} if self.maker else {}
-        return canonical({**made, "claim": claim, "policy": self.policy, "record": self.record, "until": render_time(self.until)})
+        return canonical(
+            {
+                **made,
+                "claim": claim,
+                "policy": self.policy,
+                "record": self.record,
+                "until": render_time(self.until),
+            }
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +89,9 @@ class Volume:
 
     @property
     def claimed_by(self) -> Target:
-        return Target("", "v1", "persistentvolumeclaims", self.claim, self.namespace, self.uid_of_claim)
+        return Target(
+            "", "v1", "persistentvolumeclaims", self.claim, self.namespace, self.uid_of_claim
+        )
 
     @property
     def is_held(self) -> bool:
@@ -134,8 +153,12 @@ def parse_volume(document: JsonObject) -> Volume:
         namespace=text(claim, "namespace"),
         claim=text(claim, "name"),
         uid_of_claim=text(claim, "uid"),
-        mark=_mark(strings(document, "metadata", "annotations").get(ANNOTATION_KEPT, "")) if marked else None,
-        created=parse_time(created) if (created := text(document, "metadata", "creationTimestamp")) else None,
+        mark=_mark(strings(document, "metadata", "annotations").get(ANNOTATION_KEPT, ""))
+        if marked
+        else None,
+        created=parse_time(created)
+        if (created := text(document, "metadata", "creationTimestamp"))
+        else None,
     )
 
 
@@ -151,8 +174,13 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
             uid=text(document, "metadata", "uid"),
             approved=parse_time(text(written, "approved")),
             until=parse_time(text(written, "until")),
-            volumes=tuple(Held(**{member: text(each, member) for member in Held.__slots__}) for each in items(written, "volumes")),
-            undo=tuple(filter(None, (uid.strip() for uid in notes.get(ANNOTATION_UNDO, "").split(",")))),
+            volumes=tuple(
+                Held(**{member: text(each, member) for member in Held.__slots__})
+                for each in items(written, "volumes")
+            ),
+            undo=tuple(
+                filter(None, (uid.strip() for uid in notes.get(ANNOTATION_UNDO, "").split(",")))
+            ),
             undone=parse_time(notes[ANNOTATION_UNDONE]) if ANNOTATION_UNDONE in notes else None,
             discard=notes.get(ANNOTATION_DISCARD) == "true",
             revoked=ANNOTATION_REVOKED in notes,
@@ -173,13 +201,33 @@ def _mark(written: str) -> KeptMark | None:
         until = parse_time(text(found, "until"))
     except ValueError:
         return None
-    claim: Mapping[str, str] = {member: text(found, "claim", member) for member in ("namespace", "name", "uid")}
+    claim: Mapping[str, str] = {
+        member: text(found, "claim", member) for member in ("namespace", "name", "uid")
+    }
     policy, record = text(found, "policy"), text(found, "record")
     whole = all((*claim.values(), policy, record))
-    return KeptMark(claim["namespace"], claim["name"], claim["uid"], policy, record, until, text(found, "maker")) if whole else None
+    return (
+        KeptMark(
+            claim["namespace"],
+            claim["name"],
+            claim["uid"],
+            policy,
+            record,
+            until,
+            text(found, "maker"),
+        )
+        if whole
+        else None
+    )
 
 
 def held_as(volume: Volume) -> Json:
     """The entry of a record for a volume that is kept now, or was already."""
     policy = volume.mark.policy if volume.mark else volume.policy
-    return {"name": volume.name, "claim": volume.user, "size": volume.size, "uid": volume.uid_of_claim, "policy": policy}
+    return {
+        "name": volume.name,
+        "claim": volume.user,
+        "size": volume.size,
+        "uid": volume.uid_of_claim,
+        "policy": policy,
+    }

@@ -27,11 +27,17 @@ def level_of(namespace: Namespace, environments: Iterable[ProtectedEnvironment])
     None if only agents are held back there, since the guards find agents by their names.
     """
     covering = [each for each in environments if each.covers(namespace.meta.name, namespace.labels)]
-    return _VALUES.get((_strictest(each for each in covering if each.mode is Mode.ENFORCE), _strictest(covering)))
+    return _VALUES.get(
+        (_strictest(each for each in covering if each.mode is Mode.ENFORCE), _strictest(covering))
+    )
 
 
 def _strictest(environments: Iterable[ProtectedEnvironment]) -> ProtectFrom:
-    return max((each.protect_from for each in environments), key=lambda level: level.strictness, default=ProtectFrom.AGENTS)
+    return max(
+        (each.protect_from for each in environments),
+        key=lambda level: level.strictness,
+        default=ProtectFrom.AGENTS,
+    )
 
 
 def enforced(levels: Collection[ProtectFrom]) -> list[str]:
@@ -41,4 +47,8 @@ def enforced(levels: Collection[ProtectFrom]) -> list[str]:
 
 def on_trial(levels: Collection[ProtectFrom]) -> list[str]:
     """The values of namespaces where environments of these levels only record."""
-    return [value for (strict, whole), value in _VALUES.items() if whole in levels and strict not in levels]
+    return [
+        value
+        for (strict, whole), value in _VALUES.items()
+        if whole in levels and strict not in levels
+    ]

@@ -22,7 +22,12 @@ OF_OTHERS: Final = {
 }
 REVISIONS: Final = GroupResource("apps", "controllerrevisions")
 RUNS: Final = (
-    *(GroupResource(group, kind) for table in (BUILT_IN, OF_OTHERS) for group, kinds in table.items() for kind in kinds),
+    *(
+        GroupResource(group, kind)
+        for table in (BUILT_IN, OF_OTHERS)
+        for group, kinds in table.items()
+        for kind in kinds
+    ),
     REVISIONS,
 )
 HARMLESS_CAPABILITIES: Final = frozenset(

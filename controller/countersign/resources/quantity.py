@@ -3,7 +3,9 @@
 import re
 from typing import Final
 
-_UNITS: Final = {unit: 1000.0**power for power, unit in enumerate(("", "k", "M", "G", "T", "P", "E"))} | {
+_UNITS: Final = {
+    unit: 1000.0**power for power, unit in enumerate(("", "k", "M", "G", "T", "P", "E"))
+} | {
     unit: 1024.0**power for power, unit in enumerate(("Ki", "Mi", "Gi", "Ti", "Pi", "Ei"), start=1)
 }
 

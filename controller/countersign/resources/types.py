@@ -144,7 +144,9 @@ class Selector:
         for key, value in self.match_labels.items():
             if labels.get(key) != value:
                 return False
-        return not self.match_expressions or all(_holds(requirement, labels) for requirement in self.match_expressions)
+        return not self.match_expressions or all(
+            _holds(requirement, labels) for requirement in self.match_expressions
+        )
 
 
 def _holds(requirement: Requirement, labels: Mapping[str, str]) -> bool:
@@ -302,7 +304,9 @@ class Losses:
 
         Older requests for a Service did not count its load balancer.
         """
-        balancers = signed.load_balancers is not None and (self.load_balancers or 0) > signed.load_balancers
+        balancers = (
+            signed.load_balancers is not None and (self.load_balancers or 0) > signed.load_balancers
+        )
         return (self.volumes or 0) > (signed.volumes or 0) or balancers
 
 

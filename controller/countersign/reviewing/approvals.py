@@ -11,10 +11,18 @@ from countersign.resources.outcomes import ReviewerVerdict
 from countersign.reviewing.change_requests import name_of
 
 _LONGEST_NAME: Final = 253
-_ENDINGS: Final = {ReviewerVerdict.APPROVE: "", ReviewerVerdict.REJECT: "-rejects", ReviewerVerdict.CONFIRM: "-confirms"}
+_ENDINGS: Final = {
+    ReviewerVerdict.APPROVE: "",
+    ReviewerVerdict.REJECT: "-rejects",
+    ReviewerVerdict.CONFIRM: "-confirms",
+}
 _WEBHOOK: Final = rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request'
-_POLICY: Final = r"ValidatingAdmissionPolicy 'countersign-[^']*' with binding '[^']*' denied request"
-_OUR_REFUSAL: Final = re.compile(rf"(?:{_WEBHOOK}|{_POLICY}): (?!COUNTERSIGN COULD NOT)(.*)", re.DOTALL)
+_POLICY: Final = (
+    r"ValidatingAdmissionPolicy 'countersign-[^']*' with binding '[^']*' denied request"
+)
+_OUR_REFUSAL: Final = re.compile(
+    rf"(?:{_WEBHOOK}|{_POLICY}): (?!COUNTERSIGN COULD NOT)(.*)", re.DOTALL
+)
 
 
 def why_refused(answer: str) -> str:
@@ -22,10 +30,21 @@ def why_refused(answer: str) -> str:
     sentence, never a machine's error.
     """
     ours = _OUR_REFUSAL.search(answer)
-    return ours[1] if ours else "Countersign takes no signatures at the moment. This was not signed. Tell your platform team."
+    return (
+        ours[1]
+        if ours
+        else "Countersign takes no signatures at the moment. This was not signed. Tell your platform team."
+    )
 
 
-def approval_of(request: str, reviewer: str, verdict: ReviewerVerdict, comment: str, signature: str, lines: Sequence[str] = ()) -> Json:
+def approval_of(
+    request: str,
+    reviewer: str,
+    verdict: ReviewerVerdict,
+    comment: str,
+    signature: str,
+    lines: Sequence[str] = (),
+) -> Json:
     """`lines`: those of the signed list, if the signature covers several requests."""
     return {
         "apiVersion": API_VERSION,
@@ -59,7 +78,9 @@ def statement_of(request: JsonObject) -> str:
     try:
         statement = render(parse_change_request(request))
     except WireError as error:
-        raise CountersignError(f"This program does not know all fields of {name_of(request)}. Update it, then retry. ({error})") from None
+        raise CountersignError(
+            f"This program does not know all fields of {name_of(request)}. Update it, then retry. ({error})"
+        ) from None
     if statement != text(request, "spec", "statement"):
         raise CountersignError(
             f"The statement of {name_of(request)} contradicts its other fields. Do not sign it, and tell your platform team: "
@@ -70,7 +91,11 @@ def statement_of(request: JsonObject) -> str:
 
 def _fitting(name: str) -> str:
     """The name, shortened to the 253 characters that Kubernetes allows."""
-    return name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 9].rstrip('-.')}-{_digest(name)}"
+    return (
+        name
+        if len(name) <= _LONGEST_NAME
+        else f"{name[: _LONGEST_NAME - 9].rstrip('-.')}-{_digest(name)}"
+    )
 
 
 def _digest(words: str) -> str:

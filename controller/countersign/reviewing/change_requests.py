@@ -25,7 +25,12 @@ _CONFIRMING: Final = re.compile(
 alone.
 """
 
-_VERBS: Final = {"UPDATE": "Change", "exec": "Enter", "token": "Get a token of", "login": "Log in to a cloud as"}
+_VERBS: Final = {
+    "UPDATE": "Change",
+    "exec": "Enter",
+    "token": "Get a token of",
+    "login": "Log in to a cloud as",
+}
 _OTHER_KINDS: Final = {
     "pods": "pod",
     "serviceaccounts": "ServiceAccount",
@@ -55,7 +60,15 @@ def act_of(request: JsonObject) -> str:
     """
     spec = mapping(request, "spec")
     change, target = mapping(spec, "change"), {**mapping(spec, "target"), "version": ""}
-    return canonical([spec.get("operation"), target, change.get("old"), change.get("new"), text(spec, "requester", "key")])
+    return canonical(
+        [
+            spec.get("operation"),
+            target,
+            change.get("old"),
+            change.get("new"),
+            text(spec, "requester", "key"),
+        ]
+    )
 
 
 def round_of(request: JsonObject) -> int:
@@ -69,9 +82,15 @@ def name_of(document: JsonObject) -> str:
 def change_of(request: JsonObject) -> str:
     """Such as "Delete claim shop/data", or "Enter pod shop/db-0"."""
     if is_stop(request):
-        count = "".join(items(request, "spec", "change", "lines")).removeprefix("spec.replicas: ").removesuffix(" -> 0")
+        count = (
+            "".join(items(request, "spec", "change", "lines"))
+            .removeprefix("spec.replicas: ")
+            .removesuffix(" -> 0")
+        )
         return f"Stop {target_of(request)} ({count} {'replica' if count == '1' else 'replicas'})"
-    doing = text(request, "spec", "target", "resource").partition("/")[2] or text(request, "spec", "operation")
+    doing = text(request, "spec", "target", "resource").partition("/")[2] or text(
+        request, "spec", "operation"
+    )
     return f"{_VERBS.get(doing, doing.capitalize())} {target_of(request)}"
 
 
@@ -108,7 +127,10 @@ def deletes(request: JsonObject) -> bool:
 
     People read the deletion of one of our settings as a change, by its lines.
     """
-    return text(request, "spec", "operation") == "DELETE" and text(request, "spec", "target", "group") != GROUP
+    return (
+        text(request, "spec", "operation") == "DELETE"
+        and text(request, "spec", "target", "group") != GROUP
+    )
 
 
 def is_stop(request: JsonObject) -> bool:
@@ -116,7 +138,10 @@ def is_stop(request: JsonObject) -> bool:
 
     Its one line has the number of replicas (decision/replicas.py).
     """
-    return text(request, "spec", "operation") == "UPDATE" and text(request, "spec", "target", "group") == "apps"
+    return (
+        text(request, "spec", "operation") == "UPDATE"
+        and text(request, "spec", "target", "group") == "apps"
+    )
 
 
 def outcome_of(request: JsonObject) -> str:
@@ -133,7 +158,9 @@ def message_of(request: JsonObject) -> str:
 
 def asker_of(request: JsonObject) -> str:
     """The agents, or the username."""
-    return ", ".join(items(request, "spec", "requester", "agents")) or text(request, "spec", "requester", "username")
+    return ", ".join(items(request, "spec", "requester", "agents")) or text(
+        request, "spec", "requester", "username"
+    )
 
 
 def reviewer_of(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:
@@ -161,7 +188,11 @@ def can_confirm(reviewer: str, request: JsonObject) -> bool:
 
 def missing_of(request: JsonObject) -> list[str]:
     """Who can sign, and has not."""
-    return [name for name in items(request, "status", "eligibleReviewers") if name not in signers_of(request)]
+    return [
+        name
+        for name in items(request, "status", "eligibleReviewers")
+        if name not in signers_of(request)
+    ]
 
 
 def in_short(names: Sequence[str], most: int = 20, between: str = ", ") -> str:
@@ -179,7 +210,11 @@ def signed_of(request: JsonObject) -> str:
 def in_words(losses: Mapping[str, int]) -> str:
     """From the fields of `losses`; "" for nothing."""
     words = (("volumes", "volume"), ("loadBalancers", "load balancer"))
-    return ", ".join(f"{losses[field]} {word}{'' if losses[field] == 1 else 's'}" for field, word in words if losses.get(field))
+    return ", ".join(
+        f"{losses[field]} {word}{'' if losses[field] == 1 else 's'}"
+        for field, word in words
+        if losses.get(field)
+    )
 
 
 def fits_a_list(request: JsonObject) -> bool:
@@ -192,8 +227,15 @@ def fits_a_list(request: JsonObject) -> bool:
     spec = mapping(request, "spec")
     target, lines = mapping(spec, "target"), items(spec, "change", "lines")
     if target.get("group") == GROUP:
-        return any("confirmingKeys" in line for line in lines) and all(map(_CONFIRMING.fullmatch, lines))
-    small = spec.get("operation") == "UPDATE" and not is_namespace(request) and len(lines) == 1 and not LEFT_OUT.search(lines[0])
+        return any("confirmingKeys" in line for line in lines) and all(
+            map(_CONFIRMING.fullmatch, lines)
+        )
+    small = (
+        spec.get("operation") == "UPDATE"
+        and not is_namespace(request)
+        and len(lines) == 1
+        and not LEFT_OUT.search(lines[0])
+    )
     return spec.get("operation") == "DELETE" or small
 
 
@@ -213,12 +255,17 @@ def in_one_unit(time: timedelta) -> str:
 def ago(time: datetime, now: datetime) -> str:
     minutes = (now - time) // timedelta(minutes=1)
     units = (("years", 525_600), ("months", 43_800), ("days", 1_440), ("hours", 60), ("minutes", 1))
-    return next((f"{minutes // length} {unit} ago" for unit, length in units if minutes >= 2 * length), "just now")
+    return next(
+        (f"{minutes // length} {unit} ago" for unit, length in units if minutes >= 2 * length),
+        "just now",
+    )
 
 
 def day_of(day: date, now: datetime) -> str:
     """Such as "29 December", in UTC. With the year if people could doubt it."""
-    return f"{day.day} {day:%B}" + (f" {day.year}" if abs(day.toordinal() - now.toordinal()) > _HALF_A_YEAR else "")
+    return f"{day.day} {day:%B}" + (
+        f" {day.year}" if abs(day.toordinal() - now.toordinal()) > _HALF_A_YEAR else ""
+    )
 
 
 def together(requests: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
@@ -228,7 +275,14 @@ def together(requests: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
     by_requester: dict[str, list[list[JsonObject]]] = {}
     for request in sorted(filter(fits_a_list, requests), key=ends):
         pieces = by_requester.setdefault(text(request, "spec", "requester", "key"), [])
-        fitting = next((piece for piece in pieces if len(piece) < MOST_AT_ONCE and _follows(request, piece[-1])), None)
+        fitting = next(
+            (
+                piece
+                for piece in pieces
+                if len(piece) < MOST_AT_ONCE and _follows(request, piece[-1])
+            ),
+            None,
+        )
         if fitting is None:
             pieces.append([request])
         else:
@@ -238,7 +292,10 @@ def together(requests: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
 
 def _follows(request: JsonObject, before: JsonObject) -> bool:
     namespace = text(request, "spec", "target", "namespace")
-    return namespace == text(before, "spec", "target", "namespace") != "" or ends(request) - ends(before) <= _TOGETHER
+    return (
+        namespace == text(before, "spec", "target", "namespace") != ""
+        or ends(request) - ends(before) <= _TOGETHER
+    )
 
 
 def ends(request: JsonObject) -> datetime:

@@ -18,13 +18,27 @@ LASTS: Final = "It can change the cloud for {} after signing"
 
 def last_moment(request: JsonObject, now: datetime) -> list[str]:
     """One line. None for other requests, and for those that ended without a signature."""
-    lines = items(request, "spec", "change", "lines")[1:2] if text(request, "spec", "target", "resource") == LOGIN else ()
+    lines = (
+        items(request, "spec", "change", "lines")[1:2]
+        if text(request, "spec", "target", "resource") == LOGIN
+        else ()
+    )
     length = re.match(LASTS.format("((?:[0-9]{1,5}[dhms]){1,4})"), "".join(lines))
     if not length:
         return []
     waits = text(request, "status", "outcome") in ("", Outcome.PENDING)
-    signed = [now] if waits else [parse_time(at) for each in items(request, "status", "approvals") if (at := text(each, "at"))]
+    signed = (
+        [now]
+        if waits
+        else [
+            parse_time(at)
+            for each in items(request, "status", "approvals")
+            if (at := text(each, "at"))
+        ]
+    )
     if not signed:
         return []
     end = (max(signed) + parse_duration(length[1]) + timedelta(seconds=59)).astimezone(UTC)
-    return [f"{end.day} {end:%B, %H:%M} UTC at the latest{', if it is approved now' if waits else ''}"]
+    return [
+        f"{end.day} {end:%B, %H:%M} UTC at the latest{', if it is approved now' if waits else ''}"
+    ]

@@ -119,7 +119,12 @@ def _meanwhile(requests: Sequence[JsonObject]) -> Fact:
         if outcome_of(each) == Outcome.PENDING
         for line in text(each, "metadata", "annotations", ANNOTATION_MEANWHILE).splitlines()
     ]
-    return Fact("Also tried", [f"{', '.join(tried)} (passes once you have signed)"] if tried else [], grave=True, folds=True)
+    return Fact(
+        "Also tried",
+        [f"{', '.join(tried)} (passes once you have signed)"] if tried else [],
+        grave=True,
+        folds=True,
+    )
 
 
 def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
@@ -128,18 +133,35 @@ def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
     """
     yield Fact("Protected", ["also from people"] if is_protected(request) else [], grave=True)
     if not deletes(request) and not is_stop(request):
-        operation, lines = text(request, "spec", "operation"), items(request, "spec", "change", "lines")
+        operation, lines = (
+            text(request, "spec", "operation"),
+            items(request, "spec", "change", "lines"),
+        )
         # Only an update that takes a namespace out of environments has a change request.
-        left = items(request, "spec", "environments") if operation == "UPDATE" and is_namespace(request) else ()
-        yield Fact("Leaves", [f"the environment {name}, which then no longer protects it" for name in left], grave=True)
+        left = (
+            items(request, "spec", "environments")
+            if operation == "UPDATE" and is_namespace(request)
+            else ()
+        )
+        yield Fact(
+            "Leaves",
+            [f"the environment {name}, which then no longer protects it" for name in left],
+            grave=True,
+        )
         unseen = "a part of this change, which you cannot read here: reject it, and ask for smaller changes"
-        yield Fact("Left out", [unseen] if any(map(LEFT_OUT.search, lines)) and operation != "DELETE" else [], grave=True)
+        yield Fact(
+            "Left out",
+            [unseen] if any(map(LEFT_OUT.search, lines)) and operation != "DELETE" else [],
+            grave=True,
+        )
         yield Fact("Allows", lines[:1], grave=True) if is_access(request) else Fact("Change", lines)
         yield Fact("Login ends", last_moment(request, now), grave=True)
         return
     review = mapping(request, "status", "review")
     seen = f" (seen {ago(parse_time(text(review, 'at')), now)})" if text(review, "inUse") else ""
-    yield Fact("In use", [f"{_in_use(request)}{seen}"], grave=use_of(request) is not Use.UNUSED, folds=True)
+    yield Fact(
+        "In use", [f"{_in_use(request)}{seen}"], grave=use_of(request) is not Use.UNUSED, folds=True
+    )
     if made := text(review, "madeAt"):
         maker = f"by {text(review, 'madeBy')}" if text(review, "madeBy") else "not known by whom"
         yield Fact("Made", [f"{ago(parse_time(made), now)}, {maker}"], folds=True)
@@ -149,7 +171,11 @@ def about_the_fate(request: JsonObject, now: datetime) -> Iterator[Fact]:
     fate = fate_of(request, now)
     if fate is not None:
         yield Fact("Kept data", [fate.since] if fate.since else [])
-        yield Fact(LOST, ["; ".join(fate.lost) or _NOTHING] if fate.lost or fate.back else [], grave=bool(fate.lost))
+        yield Fact(
+            LOST,
+            ["; ".join(fate.lost) or _NOTHING] if fate.lost or fate.back else [],
+            grave=bool(fate.lost),
+        )
         yield Fact(BACK, ["; ".join(fate.back)] if fate.back else [], when=fate.when)
 
 
@@ -158,22 +184,45 @@ def use_in_a_word(request: JsonObject) -> str:
 
 
 def _in_use(request: JsonObject) -> str:
-    return ", ".join(filter(None, (use_in_a_word(request), text(request, "status", "review", "inUse"))))
+    return ", ".join(
+        filter(None, (use_in_a_word(request), text(request, "status", "review", "inUse")))
+    )
 
 
 def details(request: JsonObject, now: datetime, before: str = "") -> Iterator[Fact]:
     """The rest about one request. `before`: the requester's other requests, in words."""
     if deletes(request):
-        counts = ", ".join(f"{kind}: {count}" for kind, count in mapping(request, "status", "impact").items())
+        counts = ", ".join(
+            f"{kind}: {count}" for kind, count in mapping(request, "status", "impact").items()
+        )
         secrets = in_short(items(request, "status", "review", "secrets"), 5)
-        yield Fact("Contains", list(filter(None, (counts, secrets and f"Secrets that its workloads name: {secrets}"))))
-        yield Fact("Deletes", items(request, "status", "losses") or items(request, "spec", "change", "lines"))
+        yield Fact(
+            "Contains",
+            list(filter(None, (counts, secrets and f"Secrets that its workloads name: {secrets}"))),
+        )
+        yield Fact(
+            "Deletes",
+            items(request, "status", "losses") or items(request, "spec", "change", "lines"),
+        )
     yield Fact("Asked before", [before] if before else [])
-    yield Fact("Round", [f"{round_of(request)}: an earlier request for the same change has ended"] if round_of(request) > 1 else [])
+    yield Fact(
+        "Round",
+        [f"{round_of(request)}: an earlier request for the same change has ended"]
+        if round_of(request) > 1
+        else [],
+    )
     yield Fact("Signed", [signed_of(request)])
     outcome = outcome_of(request)
-    yield Fact("Can sign", [in_short(missing_of(request))] if missing_of(request) and outcome == Outcome.PENDING else [])
-    yield Fact("State", [f"{outcome}, {time_left(request, now)} left" if outcome == Outcome.PENDING else outcome])
+    yield Fact(
+        "Can sign",
+        [in_short(missing_of(request))]
+        if missing_of(request) and outcome == Outcome.PENDING
+        else [],
+    )
+    yield Fact(
+        "State",
+        [f"{outcome}, {time_left(request, now)} left" if outcome == Outcome.PENDING else outcome],
+    )
 
 
 def title_of_all(requests: Sequence[JsonObject]) -> str:
@@ -188,21 +237,38 @@ def rows_of(requests: Sequence[JsonObject], now: datetime) -> Iterator[Row]:
     """
     fates = _fates(requests, now)
     shared, times = _shared_losses(fates), Counter(map(change_of, requests))
-    differing = [(words, say) for words, say in (("asked by", asked_by), ("reason:", reason_of)) if len(set(map(say, requests))) > 1]
+    differing = [
+        (words, say)
+        for words, say in (("asked by", asked_by), ("reason:", reason_of))
+        if len(set(map(say, requests))) > 1
+    ]
     for request, fate in zip(requests, fates, strict=True):
-        is_idle, lost = use_of(request) is Use.UNUSED, [each for each in fate.lost if each not in shared]
+        is_idle, lost = (
+            use_of(request) is Use.UNUSED,
+            [each for each in fate.lost if each not in shared],
+        )
         warnings = [
             "Protected also from people" if is_protected(request) else "",
             "" if is_idle else f"In use: {_in_use(request)}",
             f"{LOST}: {'; '.join(lost)}" if lost else "",
         ]
         notes = [
-            *(["not in use"] * is_idle if deletes(request) or is_stop(request) else items(request, "spec", "change", "lines")),
-            in_words({"volumes": mapping(request, "spec", "losses").get("volumes", 0)}) if fate.back else "",
+            *(
+                ["not in use"] * is_idle
+                if deletes(request) or is_stop(request)
+                else items(request, "spec", "change", "lines")
+            ),
+            in_words({"volumes": mapping(request, "spec", "losses").get("volumes", 0)})
+            if fate.back
+            else "",
             *(f"{words} {say(request)}" for words, say in differing),
-            f"asked more than once, here as {name_of(request)}" if times[change_of(request)] > 1 else "",
+            f"asked more than once, here as {name_of(request)}"
+            if times[change_of(request)] > 1
+            else "",
         ]
-        yield Row(request, change_of(request), list(filter(None, warnings)), list(filter(None, notes)))
+        yield Row(
+            request, change_of(request), list(filter(None, warnings)), list(filter(None, notes))
+        )
 
 
 def lost_with_each(requests: Sequence[JsonObject], now: datetime) -> Fact:
@@ -221,8 +287,16 @@ def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact
     fates = _fates(requests, now)
     for when, count in Counter(fate.when for fate in fates if fate.back).items():
         which = "all" if count == len(fates) else f"{count} of the"
-        yield Fact(BACK, [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)], when=when)
-    seen = [parse_time(at) for each in requests if (deletes(each) or is_stop(each)) and (at := text(each, "status", "review", "at"))]
+        yield Fact(
+            BACK,
+            [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)],
+            when=when,
+        )
+    seen = [
+        parse_time(at)
+        for each in requests
+        if (deletes(each) or is_stop(each)) and (at := text(each, "status", "review", "at"))
+    ]
     yield _meanwhile(requests)
     yield Fact("Use was seen", [f"{day_of(min(seen), now)}, {min(seen):%H:%M} UTC"] if seen else [])
 

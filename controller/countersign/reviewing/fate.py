@@ -14,7 +14,13 @@ from typing import Final, NamedTuple
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.durations import parse_duration
 from countersign.resources.outcomes import Outcome
-from countersign.reviewing.change_requests import day_of, deletes, in_words, is_namespace, outcome_of
+from countersign.reviewing.change_requests import (
+    day_of,
+    deletes,
+    in_words,
+    is_namespace,
+    outcome_of,
+)
 
 BACK: Final = "Can be brought back"
 LOST: Final = "Lost for good"
@@ -28,7 +34,9 @@ _WHOLE: Final = re.compile(r"[:;] (every object|the object and)")
 An operator that only copies workloads is silent about the others.
 """
 _UNDONE: Final = "Brought back"
-_KNOWN: Final = frozenset({"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"})
+_KNOWN: Final = frozenset(
+    {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
+)
 """The API groups of which we know what a deletion takes along.
 
 Other kinds have controllers that may delete anything, also outside the cluster.
@@ -50,7 +58,9 @@ class Fate(NamedTuple):
 def fate_of(request: JsonObject, now: datetime) -> Fate | None:
     """None if the request deletes nothing, or has ended without a deletion."""
     said = text(request, "status", "kept")
-    if not deletes(request) or (outcome_of(request) in (Outcome.REJECTED, Outcome.EXPIRED) and not said):
+    if not deletes(request) or (
+        outcome_of(request) in (Outcome.REJECTED, Outcome.EXPIRED) and not said
+    ):
         return None
     counted = in_words(mapping(request, "spec", "losses"))
     if "losses" not in mapping(request, "status"):
@@ -61,19 +71,34 @@ def fate_of(request: JsonObject, now: datetime) -> Fate | None:
     lost = rest.removesuffix(".").split("; ") if rest else []
     kept = _KEPT.fullmatch(promise.strip())
     if kept is None:
-        whole = [] if _WHOLE.search(said) else ["every object in it" if is_namespace(request) else "the object itself"]
-        return Fate([*(lost or filter(None, [counted])), *whole, *_unseen(request, lost)], since=promise.strip())
+        whole = (
+            []
+            if _WHOLE.search(said)
+            else ["every object in it" if is_namespace(request) else "the object itself"]
+        )
+        return Fate(
+            [*(lost or filter(None, [counted])), *whole, *_unseen(request, lost)],
+            since=promise.strip(),
+        )
     back, is_whole = kept["what"].split("; "), bool(_WHOLE.search(said))
     if is_namespace(request) and not is_whole:
         used = items(request, "status", "review", "secrets")
-        secrets = f"all its Secrets, among them {' and '.join(used[:2])}" if used else "any Secrets (not counted)"
+        secrets = (
+            f"all its Secrets, among them {' and '.join(used[:2])}"
+            if used
+            else "any Secrets (not counted)"
+        )
         lost += [secrets, "any accounts, policies, Jobs and custom resources"]
     return Fate([*lost, *_unseen(request, lost)], back, back_until(said, outcome_of(request), now))
 
 
 def _unseen(request: JsonObject, lost: Sequence[str]) -> list[str]:
     group, resource = (text(request, "spec", "target", field) for field in ("group", "resource"))
-    is_known = resource.endswith("routes") if group == "gateway.networking.k8s.io" else group in _KNOWN and resource != "nodes"
+    is_known = (
+        resource.endswith("routes")
+        if group == "gateway.networking.k8s.io"
+        else group in _KNOWN and resource != "nodes"
+    )
     return [] if lost or is_known else ["not known: what its controller deletes with it"]
 
 

@@ -22,7 +22,13 @@ def is_protected(request: JsonObject) -> bool:
 def use_of(request: JsonObject) -> Use:
     """Only the target of a deletion or a stop counts as in use."""
     said = text(request, "status", "review", "use")
-    return Use.UNUSED if not (deletes(request) or is_stop(request)) else Use(said) if said in _PLACES else Use.UNKNOWN
+    return (
+        Use.UNUSED
+        if not (deletes(request) or is_stop(request))
+        else Use(said)
+        if said in _PLACES
+        else Use.UNKNOWN
+    )
 
 
 def needs_name(request: JsonObject, now: datetime) -> bool:
@@ -41,7 +47,12 @@ def names_to_type(request: JsonObject) -> tuple[str, str]:
 def rank(request: JsonObject, now: datetime) -> tuple[int, ...]:
     """The gravest request has the smallest."""
     losses = sum(mapping(request, "spec", "losses").values())
-    return not is_protected(request), _PLACES[use_of(request)], not needs_name(request, now), -losses
+    return (
+        not is_protected(request),
+        _PLACES[use_of(request)],
+        not needs_name(request, now),
+        -losses,
+    )
 
 
 def gravest_first(requests: Iterable[JsonObject], now: datetime) -> list[JsonObject]:

@@ -13,6 +13,8 @@ def printable(text: str) -> str:
     if text.isprintable():  # much faster
         return text
     return "".join(
-        character if character == "\n" or unicodedata.category(character) not in _UNSEEN else "\N{REPLACEMENT CHARACTER}"
+        character
+        if character == "\n" or unicodedata.category(character) not in _UNSEEN
+        else "\N{REPLACEMENT CHARACTER}"
         for character in text
     )

@@ -44,7 +44,11 @@ def agent_of(user: UserInfo, snapshot: Snapshot) -> Agent | None:
     if isinstance(who, Agent):
         return who
     home = snapshot.namespaces.get(home_of(user))
-    if home is None or home.labels.get(LABEL_ACCOUNTS) != ALL_AGENTS or home.meta.name.startswith("kube-"):
+    if (
+        home is None
+        or home.labels.get(LABEL_ACCOUNTS) != ALL_AGENTS
+        or home.meta.name.startswith("kube-")
+    ):
         return None
     return Agent(user.username, (user.username,), (), who.key)
 
@@ -65,9 +69,7 @@ def without_name(request: Request) -> str:
 
 def token(case: Case) -> Finding:
     if closed := _closed(case, "get tokens of"):
-        return (
-            f"{closed} If a token is needed, the person you work for runs: kubectl -n {case.request.namespace} create token {case.account}"
-        )
+        return f"{closed} If a token is needed, the person you work for runs: kubectl -n {case.request.namespace} create token {case.account}"
     if not _is_stronger(case):
         return None
     if mapping(case.request.object, "spec").get("expirationSeconds", acts.HOUR) > acts.HOUR:
@@ -79,9 +81,7 @@ def lasting_token(case: Case) -> Finding:
     if closed := _closed(case, "get tokens of"):
         return f"{closed} {APPLY}"
     if _is_stronger(case):
-        return (
-            f"A token in a Secret never ends, so nobody can sign for one of the ServiceAccount {case.account}. Ask for a token of one hour."
-        )
+        return f"A token in a Secret never ends, so nobody can sign for one of the ServiceAccount {case.account}. Ask for a token of one hour."
     return None
 
 
@@ -103,19 +103,31 @@ def entering(case: Case) -> Finding:
 
 def _is_stronger(case: Case) -> bool:
     user = user_of(case.request.namespace, case.account)
-    return case.strength.has(case.request.namespace, case.account) and agent_of(user, case.snapshot) is None
+    return (
+        case.strength.has(case.request.namespace, case.account)
+        and agent_of(user, case.snapshot) is None
+    )
 
 
 def _closed(case: Case, deed: str) -> str:
     """Why nobody can sign for the use of the account; "" if somebody can, or if nobody has to."""
     namespace = case.request.namespace
     other = agent_of(user_of(namespace, case.account), case.snapshot)
-    if other is not None and not (isinstance(case.who, Agent) and set(case.who.identities) <= set(other.identities)):
+    if other is not None and not (
+        isinstance(case.who, Agent) and set(case.who.identities) <= set(other.identities)
+    ):
         return f"Agents may not {deed} another agent, since the person you work for could then sign alone."
     if not _is_stronger(case):
         return ""
-    further = {*case.strength.far, *(place for place, _ in agent_accounts(case.snapshot.identities.values()))}
-    return "" if further.isdisjoint({namespace, "*"}) else f"Agents may not {deed} the ServiceAccount {case.account}, which {STRONGER}."
+    further = {
+        *case.strength.far,
+        *(place for place, _ in agent_accounts(case.snapshot.identities.values())),
+    }
+    return (
+        ""
+        if further.isdisjoint({namespace, "*"})
+        else f"Agents may not {deed} the ServiceAccount {case.account}, which {STRONGER}."
+    )
 
 
 def of_somebody(account: Term, *, asks: bool = False) -> Callable[[Known], str]:
@@ -132,10 +144,14 @@ def of_somebody(account: Term, *, asks: bool = False) -> Callable[[Known], str]:
         # A pattern is shorter than the list. The webhook knows which of these are the cluster's own
         # controllers.
         others = {name for _, name in BUILT_IN if not name.endswith("-controller")}
-        ways.append(f'{home} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {known.one_of(others, "name")})')
+        ways.append(
+            f'{home} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {known.one_of(others, "name")})'
+        )
         if asks:
             may = f'authorizer.serviceAccount({home}, name).group("").resource(what).namespace({home}).check("delete")'
-            ways.append(f'["persistentvolumeclaims", "namespaces"].exists(what, [{may}].exists(it, it.allowed() || it.errored()))')
+            ways.append(
+                f'["persistentvolumeclaims", "namespaces"].exists(what, [{may}].exists(it, it.allowed() || it.errored()))'
+            )
         is_other = f'{USERNAME} != {literal(SERVICE_ACCOUNT)} + {home} + ":" + name'
         return f'[{account.cel}].exists(name, name != "" && {is_other} && ({" || ".join(ways)}))'
 

@@ -32,7 +32,9 @@ def token(case: Case) -> Access:
     audiences = sorted(items(case.request.object, "spec", "audiences"))
     sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_account(case)}."
     bound = {"account": case.account, "audiences": audiences, "seconds": HOUR}
-    return access(case, "token", change("token", bound, (sentence, *value_lines([("audiences", audiences)]))))
+    return access(
+        case, "token", change("token", bound, (sentence, *value_lines([("audiences", audiences)])))
+    )
 
 
 def running(case: Case) -> Access:
@@ -53,17 +55,40 @@ def workload(case: Case) -> tuple[Json, tuple[str, ...]]:
     sources = {text(each, "name"): _nameless(each) for each in items(pod, "volumes")}
     volumes = sorted(sources.values(), key=canonical)
     containers = [_program(each) for each in _containers(pod)]
-    bound: Json = {"account": case.account, "containers": containers, "volumes": volumes, "privileges": mapping(pod, "securityContext")}
-    shown = [pair for each in containers for pair in each.items()] + [("volume", part) for each in volumes for part in _parts(each)]
+    bound: Json = {
+        "account": case.account,
+        "containers": containers,
+        "volumes": volumes,
+        "privileges": mapping(pod, "securityContext"),
+    }
+    shown = [pair for each in containers for pair in each.items()] + [
+        ("volume", part) for each in volumes for part in _parts(each)
+    ]
     shown += [("securityContext", bound["privileges"])] if bound["privileges"] else []
-    mounts = [[[_nameless(mount), sources.get(text(mount, "name"))] for mount in items(each, "volumeMounts")] for each in _containers(pod)]
+    mounts = [
+        [
+            [_nameless(mount), sources.get(text(mount, "name"))]
+            for mount in items(each, "volumeMounts")
+        ]
+        for each in _containers(pod)
+    ]
     if any(mounts):  # a mount can put another program in the place of the signed one
         bound["mounts"] = mounts
-        shown += [("mounts", [text(mount, "mountPath") for mount, _ in each]) for each in mounts if each]
-    bound["environment"] = [[*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)]
+        shown += [
+            ("mounts", [text(mount, "mountPath") for mount, _ in each]) for each in mounts if each
+        ]
+    bound["environment"] = [
+        [*items(each, "env"), *items(each, "envFrom")] for each in _containers(pod)
+    ]
     # Values may be secret.
-    shown += [("env", [each.get("name", each) for each in given]) for given in bound["environment"] if given]
-    if notes := {key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED}:
+    shown += [
+        ("env", [each.get("name", each) for each in given])
+        for given in bound["environment"]
+        if given
+    ]
+    if notes := {
+        key: value for key, value in NOTES.of(variables(request)).items() if key != RESTARTED
+    }:
         bound["annotations"] = notes
         shown += [("annotation", {key: notes[key]}) for key in sorted(notes)]
     return bound, value_lines(shown)
@@ -74,9 +99,19 @@ def has_secrets(pod: JsonObject) -> bool:
 
     It may be the token of another account.
     """
-    mounted = any("secret" in part or "csi" in part for volume in items(pod, "volumes") for part in _parts(volume))
-    given = (source for each in _containers(pod) for source in (*items(each, "env"), *items(each, "envFrom")))
-    return mounted or any("secretRef" in source or "secretKeyRef" in mapping(source, "valueFrom") for source in given)
+    mounted = any(
+        "secret" in part or "csi" in part
+        for volume in items(pod, "volumes")
+        for part in _parts(volume)
+    )
+    given = (
+        source
+        for each in _containers(pod)
+        for source in (*items(each, "env"), *items(each, "envFrom"))
+    )
+    return mounted or any(
+        "secretRef" in source or "secretKeyRef" in mapping(source, "valueFrom") for source in given
+    )
 
 
 def _nameless(part: JsonObject) -> Json:
@@ -92,14 +127,27 @@ def _parts(volume: JsonObject) -> list[JsonObject]:
 
 
 def _program(container: JsonObject) -> Json:
-    parts = {key: container.get(key) for key in _RUN} | {probe: items(container, probe, "exec", "command") for probe in _PROBES}
+    parts = {key: container.get(key) for key in _RUN} | {
+        probe: items(container, probe, "exec", "command") for probe in _PROBES
+    }
     return {key: value for key, value in parts.items() if value}
 
 
 def _account(case: Case) -> str:
     home = case.request.namespace
-    right = next((each.right for each in case.strength.found if each.account in ((home, case.account), (home, "*"))), None)
-    may = f", which may {right.verbs[0]} {right.resources[0]} in {home} without signatures" if right else ""
+    right = next(
+        (
+            each.right
+            for each in case.strength.found
+            if each.account in ((home, case.account), (home, "*"))
+        ),
+        None,
+    )
+    may = (
+        f", which may {right.verbs[0]} {right.resources[0]} in {home} without signatures"
+        if right
+        else ""
+    )
     return f"the ServiceAccount {case.account[:200]}{may}"
 
 
@@ -109,5 +157,12 @@ def change(deed: str, bound: JsonObject, lines: tuple[str, ...]) -> Change:
 
 def access(case: Case, deed: str, signed: Change, uid: str = "") -> Access:
     request = case.request
-    target = Target(request.group, request.version, f"{request.resource}/{deed}", request.target_name, request.namespace, uid)
+    target = Target(
+        request.group,
+        request.version,
+        f"{request.resource}/{deed}",
+        request.target_name,
+        request.namespace,
+        uid,
+    )
     return Access(target, signed)

@@ -47,15 +47,24 @@ def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Cha
 
     If several environments list the account, no entry can make the login look shorter than it is.
     """
-    signature, session = min(each.use_within for each in entries), max(each.session for each in entries)
+    signature, session = (
+        min(each.use_within for each in entries),
+        max(each.session for each in entries),
+    )
     plan = intent.plan
     bound = {
         "roles": _roles(entries),
         "audience": audience,
         "seconds": [int(each.total_seconds()) for each in (signature, TOKEN, session)],
-        "intent": {"counts": plan.counts, "listed": plan.listed, "digest": plan.digest} if plan else intent.command,
+        "intent": {"counts": plan.counts, "listed": plan.listed, "digest": plan.digest}
+        if plan
+        else intent.command,
     }
-    parts = {"the signature": signature, "the last token": TOKEN + SKEW, "the cloud's session": session}
+    parts = {
+        "the signature": signature,
+        "the last token": TOKEN + SKEW,
+        "the cloud's session": session,
+    }
     added = ", ".join(f"{render_duration(span)} for {part}" for part, span in parts.items())
     lasts = f"{LASTS.format(render_duration(signature + TOKEN + SKEW + session))}: {added}."
     summary, *rest = _told(intent)
@@ -88,7 +97,9 @@ def workload(case: Case) -> Finding:
     if unnamed := accounts.without_name(case.request):
         return unnamed
     bound, lines = acts.workload(case)
-    sentence = f"For as long as it exists, this workload could do all that {_role(_entries(case))} may."
+    sentence = (
+        f"For as long as it exists, this workload could do all that {_role(_entries(case))} may."
+    )
     return _signable(case, "run", bound, (sentence, *lines))
 
 
@@ -111,11 +122,19 @@ def annotating(case: Case) -> Finding:
 
 
 def _annotations(account: JsonObject | None) -> Json:
-    return {key: value for key, value in strings(account, "metadata", "annotations").items() if not key.startswith(_NO_SETTINGS)}
+    return {
+        key: value
+        for key, value in strings(account, "metadata", "annotations").items()
+        if not key.startswith(_NO_SETTINGS)
+    }
 
 
-def _signable(case: Case, deed: str, bound: JsonObject, lines: tuple[str, ...], uid: str = "") -> Finding:
-    return acts.access(case, deed, acts.change(deed, {**bound, "roles": _roles(_entries(case))}, lines), uid)
+def _signable(
+    case: Case, deed: str, bound: JsonObject, lines: tuple[str, ...], uid: str = ""
+) -> Finding:
+    return acts.access(
+        case, deed, acts.change(deed, {**bound, "roles": _roles(_entries(case))}, lines), uid
+    )
 
 
 def _entries(case: Case) -> Sequence[CloudAccount]:

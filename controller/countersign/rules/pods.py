@@ -9,7 +9,11 @@ from countersign.kube.terms import IS_NEW, NEW, OLD, RESOURCE, Term, either, fix
 from countersign.resources.pod_kinds import HARMLESS_CAPABILITIES
 
 CONTAINERS: Final = ("initContainers", "containers", "ephemeralContainers")
-_ELSEWHERE: Final = {"pods": "spec", "podtemplates": "template.spec", "cronjobs": "spec.jobTemplate.spec.template.spec"}
+_ELSEWHERE: Final = {
+    "pods": "spec",
+    "podtemplates": "template.spec",
+    "cronjobs": "spec.jobTemplate.spec.template.spec",
+}
 _FIELDS: Final = (
     "spec.serviceAccountName",
     "spec.template.spec.serviceAccountName",
@@ -32,9 +36,19 @@ def reaches_node(pod: Term) -> Term:
     """A node holds the credentials of its kubelet and of all its pods."""
     containers = reduce(Term.__add__, (pod.at(kind, []) for kind in CONTAINERS))
     return either(
-        *(pod.at(flag, default=False) for flag in ("hostPID", "hostIPC", "hostNetwork", "securityContext.windowsOptions.hostProcess")),
+        *(
+            pod.at(flag, default=False)
+            for flag in (
+                "hostPID",
+                "hostIPC",
+                "hostNetwork",
+                "securityContext.windowsOptions.hostProcess",
+            )
+        ),
         pod.at("volumes", []).exists("volume", lambda volume: volume.has("hostPath")),
-        containers.exists("one", lambda one: one.at("securityContext", {}).called("context", _is_privileged)),
+        containers.exists(
+            "one", lambda one: one.at("securityContext", {}).called("context", _is_privileged)
+        ),
     )
 
 
@@ -43,17 +57,23 @@ def _is_privileged(context: Term) -> Term:
         context.at("privileged", default=False),
         context.at("windowsOptions.hostProcess", default=False),
         ~context.at("procMount", "Default").equals("Default"),
-        context.at("capabilities.add", []).exists("added", lambda added: ~added.among(HARMLESS_CAPABILITIES)),
+        context.at("capabilities.add", []).exists(
+            "added", lambda added: ~added.among(HARMLESS_CAPABILITIES)
+        ),
     )
 
 
 POD: Final = _pod_of(NEW)
 RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 NOTES, _OLD_NOTES = (
-    RESOURCE.equals("cronjobs").then(tree.at("spec.jobTemplate.spec", {}), tree.at("spec", {})).at("template.metadata.annotations", {})
+    RESOURCE.equals("cronjobs")
+    .then(tree.at("spec.jobTemplate.spec", {}), tree.at("spec", {}))
+    .at("template.metadata.annotations", {})
     for tree in (NEW, OLD)
 )
-_GAINS_NOTES: Final = NOTES.exists("note", lambda note: ~note.equals(RESTARTED) & ~NOTES.item(note).equals(_OLD_NOTES.item(note)))
+_GAINS_NOTES: Final = NOTES.exists(
+    "note", lambda note: ~note.equals(RESTARTED) & ~NOTES.item(note).equals(_OLD_NOTES.item(note))
+)
 """By a template's annotations, webhooks add containers and commands to the pods that a controller
 creates later.
 """
@@ -61,5 +81,9 @@ RUNS_ANEW: Final = either(IS_NEW, ~POD.equals(_pod_of(OLD)), _GAINS_NOTES)
 """Scaling, labelling and restarting do not change the pod."""
 ACCOUNT: Final = POD.at("serviceAccountName", "default")
 """The API server leaves an empty name out."""
-CUSTOM_ACCOUNT: Final = reduce(lambda rest, path: NEW.at(path).equals("").then(rest, NEW.at(path)), reversed(_FIELDS), fixed("default"))
+CUSTOM_ACCOUNT: Final = reduce(
+    lambda rest, path: NEW.at(path).equals("").then(rest, NEW.at(path)),
+    reversed(_FIELDS),
+    fixed("default"),
+)
 """The account that an object of Tekton, Argo, Flux, Knative or the like names."""

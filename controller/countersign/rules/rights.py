@@ -21,7 +21,9 @@ from countersign.rules.accounts import APPLY, home_of
 from countersign.rules.row import Case, Finding, Known
 
 _TOO_MUCH: Final = "roles with rights that Countersign refuses agents, or that lead to such rights. Leave the rights as they are, since a program may need them."
-WRITES: Final = f"Agents may not write {_TOO_MUCH} Try operators with --dry-run=server first. {APPLY}"
+WRITES: Final = (
+    f"Agents may not write {_TOO_MUCH} Try operators with --dry-run=server first. {APPLY}"
+)
 BINDS: Final = f"Agents may not bind {_TOO_MUCH} {APPLY}"
 _LABELS, _OLD_LABELS = (tree.at("metadata.labels", {}) for tree in (NEW, OLD))
 
@@ -35,11 +37,17 @@ def _is_relabelled(key: Term) -> Term:
     return ~key.starts("helm.sh/", "app.kubernetes.io/", LABEL_AGENT) & ~is_same
 
 
-GRANTS_ANEW: Final = ~NEW.at("rules", None).equals(None) & (IS_NEW | changed("rules") | _LABELS.exists("key", _is_relabelled))
-AGGREGATES: Final = (NEW.has("aggregationRule") & (IS_NEW | changed("aggregationRule"))) | _LABELS.exists(
+GRANTS_ANEW: Final = ~NEW.at("rules", None).equals(None) & (
+    IS_NEW | changed("rules") | _LABELS.exists("key", _is_relabelled)
+)
+AGGREGATES: Final = (
+    NEW.has("aggregationRule") & (IS_NEW | changed("aggregationRule"))
+) | _LABELS.exists(
     "key", lambda key: key.starts(f"{RBAC}/aggregate-to-") & (IS_NEW | ~key.among(_OLD_LABELS))
 )
-GAINS_SUBJECT: Final = NEW.at("subjects", []).exists("one", lambda one: IS_NEW | ~one.among(OLD.at("subjects", [])))
+GAINS_SUBJECT: Final = NEW.at("subjects", []).exists(
+    "one", lambda one: IS_NEW | ~one.among(OLD.at("subjects", []))
+)
 
 
 def role(case: Case) -> Finding:
@@ -54,11 +62,24 @@ def binding(case: Case) -> Finding:
     gives = role_of(parse_role(case.read or {})[1], (*_grave(case), *LEADING))
     if gives is None or not (gives.inside or _is_near(case)):
         return None
-    newcomers = [each for each in items(request.object, "subjects") if each not in items(request.old_object, "subjects")]
+    newcomers = [
+        each
+        for each in items(request.object, "subjects")
+        if each not in items(request.old_object, "subjects")
+    ]
     bound = parse_binding({"metadata": {"namespace": request.namespace}, "subjects": newcomers})
-    users = [UserInfo(name, groups=account_groups(home) if (home := home_of(UserInfo(name))) else frozenset()) for name in bound.users]
+    users = [
+        UserInfo(
+            name, groups=account_groups(home) if (home := home_of(UserInfo(name))) else frozenset()
+        )
+        for name in bound.users
+    ]
     users += [UserInfo("", groups=frozenset({group})) for group in bound.groups]
-    return None if all(isinstance(case.snapshot.directory.identify(user), Agent) for user in users) else BINDS
+    return (
+        None
+        if all(isinstance(case.snapshot.directory.identify(user), Agent) for user in users)
+        else BINDS
+    )
 
 
 def bound_role(request: Request) -> Target:
@@ -69,12 +90,18 @@ def bound_role(request: Request) -> Target:
 
 
 def _grave(case: Case) -> tuple[Right, ...]:
-    return grave(kind for environment in case.snapshot.environments.values() for kind in environment.resources)
+    return grave(
+        kind
+        for environment in case.snapshot.environments.values()
+        for kind in environment.resources
+    )
 
 
 def _is_near(case: Case) -> bool:
     """Whether the rights would reach a stronger account."""
-    return not case.request.namespace or not case.strength.namespaces.isdisjoint({case.request.namespace, "*"})
+    return not case.request.namespace or not case.strength.namespaces.isdisjoint(
+        {case.request.namespace, "*"}
+    )
 
 
 def strong_role(known: Known) -> str:
@@ -104,7 +131,12 @@ def _gives(rights: Iterable[Right]) -> str:
         # RBAC also accepts `*/SUBRESOURCE` (pkg/apis/rbac/v1/evaluation_helpers.go).
         parts = {f"*/{each.partition('/')[2]}" for each in right.resources if "/" in each}
         gathered.setdefault((right.group, right.verbs), set()).update(right.resources, parts)
-    table = literal(";".join(f"{group} {','.join(sorted(kinds))} {','.join(verbs)}" for (group, verbs), kinds in gathered.items()))
+    table = literal(
+        ";".join(
+            f"{group} {','.join(sorted(kinds))} {','.join(verbs)}"
+            for (group, verbs), kinds in gathered.items()
+        )
+    )
     fields = (
         f'rule.?{field}.orValue([]).exists(one, one == "*" || one in right.split(" ")[{at}].split(","))'
         for at, field in enumerate(("apiGroups", "resources", "verbs"))

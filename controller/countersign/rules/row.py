@@ -103,7 +103,9 @@ class Row:
         part = f"/{request.subresource}" if request.subresource else ""
         names = {request.resource + part, "*" + part}
         is_named = any(
-            request.operation in rule.operations and rule.group in ("*", request.group) and not names.isdisjoint(rule.resources)
+            request.operation in rule.operations
+            and rule.group in ("*", request.group)
+            and not names.isdisjoint(rule.resources)
             for rule in self.on
         )
         return is_named and bool(self.when.of(variables(request)))
@@ -111,5 +113,14 @@ class Row:
 
 def variables(request: Request, read: JsonObject | None = None) -> Json:
     """The request as a `Term` reads it."""
-    asked = {"name": request.name, "namespace": request.namespace, "resource": {"resource": request.resource}}
-    return {"object": request.object, "oldObject": request.old_object, "request": asked, "read": read}
+    asked = {
+        "name": request.name,
+        "namespace": request.namespace,
+        "resource": {"resource": request.resource},
+    }
+    return {
+        "object": request.object,
+        "oldObject": request.old_object,
+        "request": asked,
+        "read": read,
+    }

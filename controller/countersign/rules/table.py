@@ -12,7 +12,18 @@ from typing import Final
 
 from countersign.escalation.posture.bypasses import CERTIFICATES, RBAC
 from countersign.escalation.posture.strength import BUILT_IN, KUBE_SYSTEM
-from countersign.kube.terms import IS_NEW, NAME, NAMESPACE, NEW, OLD, RESOURCE, Term, changed, either, named
+from countersign.kube.terms import (
+    IS_NEW,
+    NAME,
+    NAMESPACE,
+    NEW,
+    OLD,
+    RESOURCE,
+    Term,
+    changed,
+    either,
+    named,
+)
 from countersign.policies import data
 from countersign.policies.label import KEPT
 from countersign.policies.objects import Rule, rules_for
@@ -36,7 +47,10 @@ STATUSES: Final = Rule("*", ["*/status"], _UPDATE)
 
 _VOLUMES: Final = ["persistentvolumes"]
 _SETS: Final = [Rule("apps", ["statefulsets"], _UPDATE)]
-_WORKLOADS: Final = [*(Rule(*each, _WRITE) for each in pod_kinds.BUILT_IN.items()), Rule("", ["pods/ephemeralcontainers"], _UPDATE)]
+_WORKLOADS: Final = [
+    *(Rule(*each, _WRITE) for each in pod_kinds.BUILT_IN.items()),
+    Rule("", ["pods/ephemeralcontainers"], _UPDATE),
+]
 _TOKENS: Final = Rule("", ["serviceaccounts/token"], _CREATE)
 _SECRETS: Final = Rule("", ["secrets"], _WRITE)
 _ROLES: Final = [Rule(RBAC, ["clusterroles", "roles"], _WRITE)]
@@ -44,7 +58,10 @@ _SIGNING: Final = ("certificatesigningrequests", "podcertificaterequests")
 _IDENTITY_MAPS: Final = ("aws-auth", "extension-apiserver-authentication")
 _IN_KUBE_SYSTEM: Final = NAMESPACE.equals(KUBE_SYSTEM)
 _HOLDS_TOKEN: Final = NEW.at("type").equals("kubernetes.io/service-account-token")
-_SECRETS_ACCOUNT, _OLD_ACCOUNT = (tree.at("metadata.annotations", {}).item("kubernetes.io/service-account.name") for tree in (NEW, OLD))
+_SECRETS_ACCOUNT, _OLD_ACCOUNT = (
+    tree.at("metadata.annotations", {}).item("kubernetes.io/service-account.name")
+    for tree in (NEW, OLD)
+)
 _OTHER_ACCOUNT: Final = f"another agent, or a ServiceAccount that {STRONGER}."
 _ASK: Final = "Ask the person you work for to run the same command."
 
@@ -117,7 +134,12 @@ _FOR_AGENTS: Final = (
         _SETS,
         f"Agents may not set a StatefulSet's {data.RETENTION} to Delete: its volume claims would be deleted without signatures. "
         "Leave it at Retain.",
-        either(*(data.set_to_delete(f"spec.{data.RETENTION}.{when}") for when in ("whenDeleted", "whenScaled"))),
+        either(
+            *(
+                data.set_to_delete(f"spec.{data.RETENTION}.{when}")
+                for when in ("whenDeleted", "whenScaled")
+            )
+        ),
         in_audit=True,
     ),
     Row(
@@ -151,7 +173,8 @@ _FOR_AGENTS: Final = (
         "ControlPlane",
         [Rule("", ["pods/attach", "pods/exec", "pods/portforward"], _CONNECT)],
         f"Agents may not enter the pods of the control plane, which hold its credentials. {_ASK}",
-        _IN_KUBE_SYSTEM & NAME.starts("etcd-", "kube-apiserver-", "kube-controller-manager-", "kube-scheduler-"),
+        _IN_KUBE_SYSTEM
+        & NAME.starts("etcd-", "kube-apiserver-", "kube-controller-manager-", "kube-scheduler-"),
     ),
     # The agent would get a login.
     Row(
@@ -159,7 +182,9 @@ _FOR_AGENTS: Final = (
         [_TOKENS, _SECRETS],
         "Agents may not get tokens of built-in controllers, since no guard applies to such a ServiceAccount. Work with your own login.",
         _IN_KUBE_SYSTEM
-        & RESOURCE.equals("secrets").then(_HOLDS_TOKEN.then(_SECRETS_ACCOUNT, ""), NAME).among(name for _, name in BUILT_IN),
+        & RESOURCE.equals("secrets")
+        .then(_HOLDS_TOKEN.then(_SECRETS_ACCOUNT, ""), NAME)
+        .among(name for _, name in BUILT_IN),
         in_audit=True,  # the token would outlast Audit mode
     ),
     Row(
@@ -180,15 +205,25 @@ _FOR_AGENTS: Final = (
         "Certificate",
         [
             Rule(CERTIFICATES, _SIGNING[:1], _CREATE),
-            Rule(CERTIFICATES, [f"{kind}/{part}" for kind in _SIGNING for part in ("approval", "status")], _UPDATE),
+            Rule(
+                CERTIFICATES,
+                [f"{kind}/{part}" for kind in _SIGNING for part in ("approval", "status")],
+                _UPDATE,
+            ),
         ],
         f"Agents may not request, approve or sign certificates that work as a login. {_ASK}",
-        ~IS_NEW | NEW.at("spec.signerName").starts("kubernetes.io/kube-apiserver-client", "kubernetes.io/legacy-unknown"),
+        ~IS_NEW
+        | NEW.at("spec.signerName").starts(
+            "kubernetes.io/kube-apiserver-client", "kubernetes.io/legacy-unknown"
+        ),
     ),
     # The agent would make another account stronger.
     Row("Role", _ROLES, rights.WRITES, rights.GRANTS_ANEW, rights.role, rights.strong_role),
     Row(
-        "Aggregation", _ROLES, f"Agents may not write ClusterRoles that aggregate, or are aggregated, by labels. {APPLY}", rights.AGGREGATES
+        "Aggregation",
+        _ROLES,
+        f"Agents may not write ClusterRoles that aggregate, or are aggregated, by labels. {APPLY}",
+        rights.AGGREGATES,
     ),
     Row(
         "Binding",
@@ -256,14 +291,18 @@ _FOR_AGENTS: Final = (
     ),
 )
 
-_SIGNED_ONLY: Final = f"{cloud.TRUSTED}, so its use needs signatures, and nobody can sign now. {_ASK}"
+_SIGNED_ONLY: Final = (
+    f"{cloud.TRUSTED}, so its use needs signatures, and nobody can sign now. {_ASK}"
+)
 
 
 def _for_the_cloud(name: str, judge: Callable[[Case], Finding]) -> Row:
     """A row for the same requests as the row `name`."""
     [row] = (each for each in _FOR_AGENTS if each.name == name)
     narrow = cloud.is_trusted(row.account) if row.account and not row.reads else None
-    return replace(row, name=f"Cloud{name}", says=_SIGNED_ONLY, judge=judge, narrow=narrow, cloud=True)
+    return replace(
+        row, name=f"Cloud{name}", says=_SIGNED_ONLY, judge=judge, narrow=narrow, cloud=True
+    )
 
 
 RULES: Final = (

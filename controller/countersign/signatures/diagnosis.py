@@ -24,7 +24,11 @@ _ENCODINGS: Final = (
     ("with a byte order mark", "utf-8", "\ufeff"),
 )
 _LINE_ENDS: Final = (("", "\n"), ("with Windows line ends (CR LF)", "\r\n"))
-_LAST_LINES: Final = (("", "\n"), ("without its last newline", ""), ("with one newline too many", "\n\n"))
+_LAST_LINES: Final = (
+    ("", "\n"),
+    ("without its last newline", ""),
+    ("with one newline too many", "\n\n"),
+)
 
 
 def explain(signature: Signature, request: ChangeRequest, others: Iterable[ChangeRequest]) -> str:
@@ -32,9 +36,17 @@ def explain(signature: Signature, request: ChangeRequest, others: Iterable[Chang
     beginning = f"The signature does not match the text of {request.meta.name}"
     for how, windows, signed in _forms(_text(request)):
         if _is_over(signature, signed):
-            return f"{beginning}: the statement was saved {how}. {_remedy(request, windows=windows)}"
-    latest = sorted(others, key=lambda other: (other.meta.created is not None, other.meta.created, other.meta.name), reverse=True)
-    for other in islice((other for other in latest if other.meta.name != request.meta.name), _MOST_OTHERS):
+            return (
+                f"{beginning}: the statement was saved {how}. {_remedy(request, windows=windows)}"
+            )
+    latest = sorted(
+        others,
+        key=lambda other: (other.meta.created is not None, other.meta.created, other.meta.name),
+        reverse=True,
+    )
+    for other in islice(
+        (other for other in latest if other.meta.name != request.meta.name), _MOST_OTHERS
+    ):
         if _is_over(signature, _text(other).encode("ascii", "replace")):
             return (
                 f"{beginning}: it is the signature that was made for {other.meta.name}. ssh-keygen keeps an old .sig file unless you let it "
@@ -62,17 +74,34 @@ def _forms(statement: str) -> Iterator[tuple[str, bool, bytes]]:
         for ends, newline in _LINE_ENDS:
             for last, end in _LAST_LINES:
                 utf16 = encoding != "utf-8"
-                faults = [fault for fault in ("as UTF-16 (PowerShell does that)" if utf16 else "", mark, ends, last) if fault]
+                faults = [
+                    fault
+                    for fault in (
+                        "as UTF-16 (PowerShell does that)" if utf16 else "",
+                        mark,
+                        ends,
+                        last,
+                    )
+                    if fault
+                ]
                 if faults:
                     text = first + (body + end).replace("\n", newline)
                     yield " and ".join(faults), bool(mark or ends or utf16), text.encode(encoding)
     for last in ("", "\n"):
-        yield "as a JSON text in quotes (jq needs -r)", False, (json.dumps(statement) + last).encode()
+        yield (
+            "as a JSON text in quotes (jq needs -r)",
+            False,
+            (json.dumps(statement) + last).encode(),
+        )
 
 
 def _remedy(request: ChangeRequest, *, windows: bool = False) -> str:
     get = f"kubectl get changerequests.{GROUP} {request.meta.name} -o jsonpath="
-    save = f'cmd /c "{get}{{.spec.statement}} > statement.txt"' if windows else f"{get}'{{.spec.statement}}' > statement.txt"
+    save = (
+        f'cmd /c "{get}{{.spec.statement}} > statement.txt"'
+        if windows
+        else f"{get}'{{.spec.statement}}' > statement.txt"
+    )
     return f"Save it with `{save}`{' (in PowerShell too)' if windows else ''}, read it, and sign that file as it is."
 
 

@@ -24,14 +24,20 @@ def read_client_data(reader: Reader, site: str) -> bytes:
     """
     origin, document, extensions = reader.text(), reader.string(), reader.string()
     if origin != f"https://{site}":
-        raise WireFault(f"it was made at {origin[:64]!a}, and the passkey belongs to https://{site}")
+        raise WireFault(
+            f"it was made at {origin[:64]!a}, and the passkey belongs to https://{site}"
+        )
     if extensions:
         raise WireFault("the passkey signed extensions, to which no meaning is given")
     try:
         fields = json.loads(document, object_pairs_hook=_unique)
     except (ValueError, RecursionError):
         raise WireFault("what the browser signed is not JSON") from None
-    if not isinstance(fields, dict) or fields.get("crossOrigin", False) is not False or "topOrigin" in fields:
+    if (
+        not isinstance(fields, dict)
+        or fields.get("crossOrigin", False) is not False
+        or "topOrigin" in fields
+    ):
         raise WireFault("another site had it made in a frame")
     return document
 
@@ -41,8 +47,15 @@ def is_over(document: bytes, site: str, signed: bytes) -> bool:
     `ssh-keygen` demands.
     """
     challenge = urlsafe_b64encode(signed).decode("ascii").rstrip("=")
-    beginning = f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{site}"'.encode("ascii")
-    return document.startswith(beginning) and document[len(beginning) : len(beginning) + 1] in (b",", b"}")
+    beginning = (
+        f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{site}"'.encode(
+            "ascii"
+        )
+    )
+    return document.startswith(beginning) and document[len(beginning) : len(beginning) + 1] in (
+        b",",
+        b"}",
+    )
 
 
 class Answer(NamedTuple):

@@ -104,7 +104,9 @@ def parse_public_key(text: str) -> PublicKey:
     if len(text) > MAX_LINE:
         _refuse_unreadable(f"it is longer than {MAX_LINE} characters")
     if re.search(r"-----BEGIN [A-Z ]*PRIVATE KEY-----", text):
-        _refuse_unreadable("it is a private key, which must now count as leaked: make a new pair, and keep its private half to yourself")
+        _refuse_unreadable(
+            "it is a private key, which must now count as leaked: make a new pair, and keep its private half to yourself"
+        )
     line = text.strip(" \t\r\n")
     if len(line.splitlines()) != 1:
         _refuse_unreadable("it is not one line")
@@ -136,8 +138,16 @@ def load_key(blob: bytes) -> LoadedKey:
     except UnsupportedAlgorithm:
         sentence = "Keys of this type cannot be used with this build of OpenSSL: register a key of another type."
         raise KeyRefused(KeyFault.UNSUPPORTED, sentence) from None
-    site = "" if application is None or application.startswith(_FOR_SSH) else application.decode("ascii")
-    return LoadedKey(PublicKey(kind, blob, hardware=application is not None and not site, site=site), verifier, application)
+    site = (
+        ""
+        if application is None or application.startswith(_FOR_SSH)
+        else application.decode("ascii")
+    )
+    return LoadedKey(
+        PublicKey(kind, blob, hardware=application is not None and not site, site=site),
+        verifier,
+        application,
+    )
 
 
 def _refuse_unreadable(why: str) -> NoReturn:
@@ -149,7 +159,9 @@ def _refuse_beginning(line: str) -> None:
     """Common mistakes when people copy a key."""
     if key := re.search(rf"(?<![\w.@-])({'|'.join(map(re.escape, _READERS))})[ \t]+AAAA", line):
         before = line[: key.start()].strip()
-        _refuse_unreadable(f"{before[:64]!a} stands before it, and options, hosts or users mean nothing here; begin with {key[1]}")
+        _refuse_unreadable(
+            f"{before[:64]!a} stands before it, and options, hosts or users mean nothing here; begin with {key[1]}"
+        )
     for beginning, why in _MISTAKES.items():
         if re.match(beginning, line):
             _refuse_unreadable(why)
@@ -161,9 +173,15 @@ def _refuse_type_by_name(kind: str) -> None:
     if kind == "ssh-dss":
         raise KeyRefused(KeyFault.WEAK, f"DSA keys are too weak to sign with: {_NEW_KEY}.")
     if re.fullmatch(r"[a-z0-9@.-]+-cert-v\d\d@openssh\.com", kind):
-        raise KeyRefused(KeyFault.UNSUPPORTED, "Certificates are not accepted: register the plain public key that it certifies.")
+        raise KeyRefused(
+            KeyFault.UNSUPPORTED,
+            "Certificates are not accepted: register the plain public key that it certifies.",
+        )
     known = ", ".join(_READERS)
-    raise KeyRefused(KeyFault.UNSUPPORTED, f"The key type {kind[:64]!a} is not accepted (only {known}): {_NEW_KEY}.")
+    raise KeyRefused(
+        KeyFault.UNSUPPORTED,
+        f"The key type {kind[:64]!a} is not accepted (only {known}): {_NEW_KEY}.",
+    )
 
 
 # --- one reader per type; each leaves the cursor behind what it read
@@ -178,7 +196,10 @@ def _read_ed25519(reader: Reader) -> _Read:
 def _read_sk_ed25519(reader: Reader) -> _Read:
     point, application = _ed25519_point(reader), _application(reader)
     if not application.startswith(_FOR_SSH):
-        raise KeyRefused(KeyFault.UNSUPPORTED, "OpenSSH knows no passkeys of this type: make one on Countersign's page, and register that.")
+        raise KeyRefused(
+            KeyFault.UNSUPPORTED,
+            "OpenSSH knows no passkeys of this type: make one on Countersign's page, and register that.",
+        )
     return point, application
 
 
@@ -194,11 +215,25 @@ def _read_rsa(reader: Reader) -> _Read:
     exponent, modulus = reader.positive(), reader.positive()
     bits = modulus.bit_length()
     if bits < MIN_RSA_BITS:
-        raise KeyRefused(KeyFault.WEAK, f"This RSA key has {bits} bits, and {MIN_RSA_BITS} is the least: {_NEW_KEY}.")
+        raise KeyRefused(
+            KeyFault.WEAK,
+            f"This RSA key has {bits} bits, and {MIN_RSA_BITS} is the least: {_NEW_KEY}.",
+        )
     if bits > MAX_RSA_BITS:
-        raise KeyRefused(KeyFault.UNSUPPORTED, f"This RSA key has {bits} bits, and {MAX_RSA_BITS} is the most: {_NEW_KEY}.")
-    if modulus % 2 == 0 or exponent % 2 == 0 or exponent == 1 or exponent.bit_length() > MAX_RSA_EXPONENT_BITS:
-        raise KeyRefused(KeyFault.WEAK, f"This RSA key has numbers that no sound key has (an even modulus, a bad exponent): {_NEW_KEY}.")
+        raise KeyRefused(
+            KeyFault.UNSUPPORTED,
+            f"This RSA key has {bits} bits, and {MAX_RSA_BITS} is the most: {_NEW_KEY}.",
+        )
+    if (
+        modulus % 2 == 0
+        or exponent % 2 == 0
+        or exponent == 1
+        or exponent.bit_length() > MAX_RSA_EXPONENT_BITS
+    ):
+        raise KeyRefused(
+            KeyFault.WEAK,
+            f"This RSA key has numbers that no sound key has (an even modulus, a bad exponent): {_NEW_KEY}.",
+        )
     return RSAPublicNumbers(exponent, modulus).public_key(), None
 
 
@@ -214,7 +249,9 @@ _READERS: Final[Mapping[str, Callable[[Reader], _Read]]] = {
 
 
 _FOR_SSH: Final = b"ssh:"
-_HOST: Final = re.compile(rb"(?=.{1,253}$)[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")
+_HOST: Final = re.compile(
+    rb"(?=.{1,253}$)[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+"
+)
 
 
 def _application(reader: Reader) -> bytes:
@@ -225,7 +262,10 @@ def _application(reader: Reader) -> bytes:
     application = reader.string()
     if not application.startswith(_FOR_SSH) and not _HOST.fullmatch(application):
         sentence = 'This hardware key was made neither for SSH (its FIDO application does not begin with "ssh:") nor for a web site: '
-        raise KeyRefused(KeyFault.UNSUPPORTED, sentence + "make one with `ssh-keygen -t ed25519-sk` and register that.")
+        raise KeyRefused(
+            KeyFault.UNSUPPORTED,
+            sentence + "make one with `ssh-keygen -t ed25519-sk` and register that.",
+        )
     if b"\0" in application:
         raise WireFault("its FIDO application holds a NUL")
     return application
@@ -240,10 +280,19 @@ def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.Ellip
         raise WireFault("its point is not an uncompressed one of its curve")
     # The bounds that OpenSSH sets (sshkey_ec_validate_public); no key made by chance is outside
     # them.
-    coordinates = (int.from_bytes(point[1 : 1 + width], "big"), int.from_bytes(point[1 + width :], "big"))
+    coordinates = (
+        int.from_bytes(point[1 : 1 + width], "big"),
+        int.from_bytes(point[1 + width :], "big"),
+    )
     order = curve.group_order
-    if any(number.bit_length() <= order.bit_length() // 2 or number >= order - 1 for number in coordinates):
-        raise KeyRefused(KeyFault.WEAK, f"This ECDSA key's point is outside the bounds for sound keys: {_NEW_KEY}.")
+    if any(
+        number.bit_length() <= order.bit_length() // 2 or number >= order - 1
+        for number in coordinates
+    ):
+        raise KeyRefused(
+            KeyFault.WEAK,
+            f"This ECDSA key's point is outside the bounds for sound keys: {_NEW_KEY}.",
+        )
     try:
         return ec.EllipticCurvePublicKey.from_encoded_point(curve, point)
     except ValueError:
@@ -268,7 +317,10 @@ def _ed25519_point(reader: Reader) -> Ed25519PublicKey:
     if y >= _P or not _is_on_edwards25519(y):
         raise WireFault("its point is not on its curve")
     if y in _LOW_ORDER:
-        raise KeyRefused(KeyFault.WEAK, f"This Ed25519 key is a point of low order, to which anybody can sign: {_NEW_KEY}.")
+        raise KeyRefused(
+            KeyFault.WEAK,
+            f"This Ed25519 key is a point of low order, to which anybody can sign: {_NEW_KEY}.",
+        )
     return Ed25519PublicKey.from_public_bytes(encoded)
 
 

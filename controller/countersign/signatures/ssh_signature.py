@@ -38,7 +38,14 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
 from countersign.signatures import passkey
-from countersign.signatures.ssh_key import KeyFault, KeyRefused, LoadedKey, PublicKey, Verifier, load_key
+from countersign.signatures.ssh_key import (
+    KeyFault,
+    KeyRefused,
+    LoadedKey,
+    PublicKey,
+    Verifier,
+    load_key,
+)
 from countersign.signatures.ssh_wire import Reader, WireFault, decode_base64, string
 
 APPROVE: Final = f"approve@{GROUP}"
@@ -56,7 +63,10 @@ _WHITE: Final = " \t\r\n"
 _MAGIC: Final = b"SSHSIG"
 _VERSION: Final = 1
 _DIGESTS: Final = frozenset({"sha256", "sha512"})
-_RSA_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {"rsa-sha2-256": hashes.SHA256(), "rsa-sha2-512": hashes.SHA512()}
+_RSA_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {
+    "rsa-sha2-256": hashes.SHA256(),
+    "rsa-sha2-512": hashes.SHA512(),
+}
 _CURVE_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {  # RFC 5656, section 6.2.1
     "secp256r1": hashes.SHA256(),
     "secp384r1": hashes.SHA384(),
@@ -158,7 +168,9 @@ def verify(signature: Signature, message: bytes, namespace: str) -> None:
     try:
         _check_value(signature, _signed_bytes(signature, message))  # 2
     except UnsupportedAlgorithm:
-        _unsupported(f"{signature.algorithm} cannot be verified with this build of OpenSSL: sign with a key of another type.")
+        _unsupported(
+            f"{signature.algorithm} cannot be verified with this build of OpenSSL: sign with a key of another type."
+        )
     except InvalidSignature:
         raise SignatureRefused(
             SignatureFault.BAD_SIGNATURE,
@@ -186,7 +198,9 @@ def _dearmor(armored: str) -> bytes:
         _malformed(f"it is longer than {MAX_ARMORED} characters")
     lines = [line.strip(_WHITE) for line in armored.strip(_WHITE).split("\n")]
     if lines[0] != _BEGIN or lines[-1] != _END:
-        _malformed(f"it does not begin with {_BEGIN} and end with {_END}, each alone on its line (in YAML write `signature: |`)")
+        _malformed(
+            f"it does not begin with {_BEGIN} and end with {_END}, each alone on its line (in YAML write `signature: |`)"
+        )
     body = lines[1:-1]
     if not all(body):
         _malformed("it has an empty line")
@@ -199,15 +213,27 @@ def _parse_blob(blob: bytes) -> Signature:
         _malformed("it is not an SSHSIG")
     version = reader.uint32()
     if version != _VERSION:
-        _unsupported(f"SSHSIG version {version} is not accepted, only {_VERSION}: sign with the `ssh-keygen` of OpenSSH.")
-    key_blob, namespace, reserved, hash_algorithm, inner = reader.string(), reader.text(), reader.string(), reader.text(), reader.string()
+        _unsupported(
+            f"SSHSIG version {version} is not accepted, only {_VERSION}: sign with the `ssh-keygen` of OpenSSH."
+        )
+    key_blob, namespace, reserved, hash_algorithm, inner = (
+        reader.string(),
+        reader.text(),
+        reader.string(),
+        reader.text(),
+        reader.string(),
+    )
     reader.end()
     if not namespace:
         _malformed("it has no namespace")
     if reserved:
-        _unsupported(f"The signature holds reserved data, to which no meaning is given: {_SIGN_AGAIN}.")
+        _unsupported(
+            f"The signature holds reserved data, to which no meaning is given: {_SIGN_AGAIN}."
+        )
     if hash_algorithm not in _DIGESTS:
-        _unsupported(f"The hash {hash_algorithm[:64]!a} is not accepted, only sha256 and sha512: {_SIGN_AGAIN}.")
+        _unsupported(
+            f"The hash {hash_algorithm[:64]!a} is not accepted, only sha256 and sha512: {_SIGN_AGAIN}."
+        )
     return _parse_inner(inner, load_key(key_blob), namespace, hash_algorithm)
 
 
@@ -222,7 +248,9 @@ def _parse_inner(inner: bytes, loaded: LoadedKey, namespace: str, hash_algorithm
     flags, counter = (0, 0) if loaded.application is None else (reader.byte(), reader.uint32())
     client_data = passkey.read_client_data(reader, loaded.key.site) if loaded.key.site else b""
     reader.end()
-    return Signature(loaded, namespace, hash_algorithm, algorithm, value, flags, counter, client_data)
+    return Signature(
+        loaded, namespace, hash_algorithm, algorithm, value, flags, counter, client_data
+    )
 
 
 def _check_algorithm(algorithm: str, key: PublicKey) -> None:
@@ -235,7 +263,9 @@ def _check_algorithm(algorithm: str, key: PublicKey) -> None:
         accepted = (passkey.ALGORITHM if key.site else key.type,)
     if algorithm not in accepted:
         known = " or ".join(accepted)
-        _unsupported(f"A {key.type} key signs with {known}, and this signature says {algorithm[:64]!a}: {_SIGN_AGAIN}.")
+        _unsupported(
+            f"A {key.type} key signs with {known}, and this signature says {algorithm[:64]!a}: {_SIGN_AGAIN}."
+        )
 
 
 def _parse_value(raw: bytes, verifier: Verifier) -> bytes:
@@ -246,7 +276,9 @@ def _parse_value(raw: bytes, verifier: Verifier) -> bytes:
             return raw
         case RSAPublicKey():
             if len(raw) != (verifier.key_size + 7) // 8:
-                _malformed("it is not as long as the RSA key (some agents drop leading zeros: sign with the key file, without the agent)")
+                _malformed(
+                    "it is not as long as the RSA key (some agents drop leading zeros: sign with the key file, without the agent)"
+                )
             return raw
         case ec.EllipticCurvePublicKey():
             return _parse_ecdsa(raw, verifier.curve.group_order)
@@ -264,7 +296,10 @@ def _parse_ecdsa(raw: bytes, order: int) -> bytes:
 
 
 def _malformed(why: str) -> NoReturn:
-    raise SignatureRefused(SignatureFault.MALFORMED, f"The signature cannot be read: {why}. To correct this, {_SIGN_AGAIN}.")
+    raise SignatureRefused(
+        SignatureFault.MALFORMED,
+        f"The signature cannot be read: {why}. To correct this, {_SIGN_AGAIN}.",
+    )
 
 
 def _unsupported(sentence: str) -> NoReturn:
@@ -279,7 +314,9 @@ def wrap(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> byte
     passkey.
     """
     digest = hashlib.new(hash_algorithm, message).digest()
-    return _MAGIC + b"".join(map(string, (namespace.encode("ascii"), b"", hash_algorithm.encode("ascii"), digest)))
+    return _MAGIC + b"".join(
+        map(string, (namespace.encode("ascii"), b"", hash_algorithm.encode("ascii"), digest))
+    )
 
 
 def _signed_bytes(signature: Signature, message: bytes) -> bytes:
@@ -292,7 +329,11 @@ def _signed_bytes(signature: Signature, message: bytes) -> bytes:
             raise InvalidSignature
         wrapped = signature.client_data
     flags_and_counter = signature.flags.to_bytes(1, "big") + signature.counter.to_bytes(4, "big")
-    return hashlib.sha256(signature.loaded.application).digest() + flags_and_counter + hashlib.sha256(wrapped).digest()
+    return (
+        hashlib.sha256(signature.loaded.application).digest()
+        + flags_and_counter
+        + hashlib.sha256(wrapped).digest()
+    )
 
 
 def _check_value(signature: Signature, signed: bytes) -> None:

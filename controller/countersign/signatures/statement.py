@@ -42,13 +42,27 @@ class Act:
 
     @classmethod
     def of(cls, request: ChangeRequest) -> "Act":
-        return cls(request.cluster.uid, request.operation, request.target, request.change, request.requester.key)
+        return cls(
+            request.cluster.uid,
+            request.operation,
+            request.target,
+            request.change,
+            request.requester.key,
+        )
 
     @cached_property
     def digest(self) -> str:
         """The same for everybody who computes it: 64 hex digits."""
         target, change = self.target, self.change
-        bound = (target.group, target.resource, target.namespace, target.name, target.uid, change.old, change.new)
+        bound = (
+            target.group,
+            target.resource,
+            target.namespace,
+            target.name,
+            target.uid,
+            change.old,
+            change.new,
+        )
         return sha256([self.cluster_uid, self.operation, *bound, self.requester_key])
 
     def names(self, round_: int) -> Iterator[str]:
@@ -57,7 +71,17 @@ class Act:
         If another act has taken one, the next is tried.
         """
         target = self.target
-        words = "-".join(filter(None, (self.operation, _SIGNED.get(target.resource, target.resource), target.namespace, target.name)))
+        words = "-".join(
+            filter(
+                None,
+                (
+                    self.operation,
+                    _SIGNED.get(target.resource, target.resource),
+                    target.namespace,
+                    target.name,
+                ),
+            )
+        )
         readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_WORDS].strip("-")
         digest = sha256([self.digest, round_])
         for digits in _DIGITS:
@@ -88,7 +112,14 @@ def change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
     }
 
     def order(path: tuple[str, ...]) -> tuple[object, ...]:
-        return (path[0] != "spec", len(lines[path]) > 1, "annotations" in path[:2], len(path), path not in after, path)
+        return (
+            path[0] != "spec",
+            len(lines[path]) > 1,
+            "annotations" in path[:2],
+            len(path),
+            path not in after,
+            path,
+        )
 
     return _fitting([line for path in sorted(lines, key=order) for line in lines[path]])
 
@@ -134,7 +165,12 @@ def timestamp(moment: datetime) -> str:
 
 
 def _fields(request: ChangeRequest) -> Iterator[tuple[str, object]]:
-    target, change, losses, requester = request.target, request.change, request.losses, request.requester
+    target, change, losses, requester = (
+        request.target,
+        request.change,
+        request.losses,
+        request.requester,
+    )
     yield "cluster.name", request.cluster.name
     yield "cluster.uid", request.cluster.uid
     yield "operation", request.operation
@@ -163,7 +199,11 @@ def _printable(value: object) -> str:
     return json.dumps(value).replace("\x7f", "\\u007f")
 
 
-_COPIES: Final = ("kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/original", "objectset.rio.cattle.io/applied")
+_COPIES: Final = (
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "kapp.k14s.io/original",
+    "objectset.rio.cattle.io/applied",
+)
 """Annotations in which kubectl, Argo CD, kapp and Fleet repeat the whole object.
 
 The digest binds them, but they fit in no line.
@@ -172,13 +212,25 @@ The digest binds them, but they fit in no line.
 
 def _shown(obj: JsonObject) -> dict[str, Any]:
     """A change without our own labels and annotations. The digest does not bind those."""
-    metadata = {key: value for key, value in mapping(obj, "metadata").items() if key in ("finalizers", "ownerReferences")}
+    metadata = {
+        key: value
+        for key, value in mapping(obj, "metadata").items()
+        if key in ("finalizers", "ownerReferences")
+    }
     for marks in ("labels", "annotations"):
         hidden = _COPIES if marks == "annotations" else ()
-        kept = {key: value for key, value in mapping(obj, "metadata", marks).items() if not _is_ours(key) and key not in hidden}
+        kept = {
+            key: value
+            for key, value in mapping(obj, "metadata", marks).items()
+            if not _is_ours(key) and key not in hidden
+        }
         if kept:
             metadata[marks] = kept
-    return {key: value for key, value in obj.items() if key not in ("status", "metadata", "apiVersion", "kind")} | {"metadata": metadata}
+    return {
+        key: value
+        for key, value in obj.items()
+        if key not in ("status", "metadata", "apiVersion", "kind")
+    } | {"metadata": metadata}
 
 
 class _Shown(str):
@@ -195,14 +247,19 @@ def _leaves(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str,
         value = _by_name(value)
     if isinstance(value, Mapping) and (value or path == ("metadata",)):
         for key in value:
-            yield from _leaves(value[key], (*path, key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else json.dumps(key)))
+            yield from _leaves(
+                value[key],
+                (*path, key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else json.dumps(key)),
+            )
     else:
         yield path, value
 
 
 def _by_name(keys: Any) -> Any:
     """A Reviewer's keys: the person who signs reads the name and fingerprint of each new key."""
-    if not isinstance(keys, list | tuple) or not all(text(key, "name") and text(key, "publicKey") for key in keys):
+    if not isinstance(keys, list | tuple) or not all(
+        text(key, "name") and text(key, "publicKey") for key in keys
+    ):
         return keys  # a forged review: no API server lets this through
     return {key["name"]: _Shown(_fingerprint(key["publicKey"]) + _until(key)) for key in keys}
 
@@ -233,8 +290,15 @@ def _lines(path: str, before: Any, after: Any) -> Sequence[str]:
     people can read every exception.
     """
     old, new = _told(before), _told(after)
-    if isinstance(before, list | tuple) and isinstance(after, list | tuple) and len(path) + len(old) + len(new) > MAX_LINE - 10:
-        added, removed = [item for item in after if item not in before], [item for item in before if item not in after]
+    if (
+        isinstance(before, list | tuple)
+        and isinstance(after, list | tuple)
+        and len(path) + len(old) + len(new) > MAX_LINE - 10
+    ):
+        added, removed = (
+            [item for item in after if item not in before],
+            [item for item in before if item not in after],
+        )
         if added or removed:
             left, right = f"{path}: added {canonical(added)}", f"removed {canonical(removed)}"
             if len(left) + len(right) + 2 <= MAX_LINE or not path.startswith("spec."):

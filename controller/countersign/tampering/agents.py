@@ -34,7 +34,12 @@ from countersign.resources.names import GROUP
 NAME: Final = "countersign-agents"
 NAME_INSIDE: Final = "countersign-agents-inside"
 _RBAC: Final = "rbac.authorization.k8s.io"
-_FLOWS: Final = ("flowschemas", "flowschemas/status", "prioritylevelconfigurations", "prioritylevelconfigurations/status")
+_FLOWS: Final = (
+    "flowschemas",
+    "flowschemas/status",
+    "prioritylevelconfigurations",
+    "prioritylevelconfigurations/status",
+)
 _CONFIGURATIONS: Final = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 _LOGINS: Final = ("authentication.k8s.io", "authorization.k8s.io")
 """A webhook for these reads everybody's tokens, and can have a question about somebody's rights
@@ -57,7 +62,11 @@ def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
         constraints(
             Rule(GROUP, OWN_KINDS, ["CREATE", "UPDATE", "DELETE"]),
             Rule("apiregistration.k8s.io", ["apiservices"], ["CREATE", "UPDATE", "DELETE"]),
-            Rule(_RBAC, ["clusterroles", "clusterrolebindings", "roles", "rolebindings"], ["CREATE", "UPDATE", "DELETE"]),
+            Rule(
+                _RBAC,
+                ["clusterroles", "clusterrolebindings", "roles", "rolebindings"],
+                ["CREATE", "UPDATE", "DELETE"],
+            ),
             Rule("flowcontrol.apiserver.k8s.io", _FLOWS, ["CREATE", "UPDATE", "DELETE"]),
             Rule("admissionregistration.k8s.io", _CONFIGURATIONS, ["CREATE", "UPDATE"]),
         ),
@@ -79,7 +88,9 @@ def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
                 f"Agents may not change Countersign's roles and their bindings: {_ASK}",
             ),
             refusal(
-                negated(every('request.resource.group == "apiregistration.k8s.io"', "variables.agent")),
+                negated(
+                    every('request.resource.group == "apiregistration.k8s.io"', "variables.agent")
+                ),
                 f"Agents may not write APIServices, which can redirect any API to another server: {_ASK}",
             ),
         ],
@@ -114,12 +125,22 @@ def _inside(site: Site, shards: Sequence[Shard]) -> list[Guard]:
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
-            **constraints(Rule("*", ["*/*"], ["*"], "Namespaced"), Rule("", NAMESPACES, ["CREATE", "UPDATE", "DELETE"])),
+            **constraints(
+                Rule("*", ["*/*"], ["*"], "Namespaced"),
+                Rule("", NAMESPACES, ["CREATE", "UPDATE", "DELETE"]),
+            ),
             "namespaceSelector": in_namespaces(ours),
         },
         # For a Namespace, the API server puts the object's own name here.
-        "matchConditions": [condition("in-our-namespace", f'request.?namespace.orValue("") in {literals(ours)}')],
+        "matchConditions": [
+            condition("in-our-namespace", f'request.?namespace.orValue("") in {literals(ours)}')
+        ],
         "variables": agent_variables(shards),
-        "validations": [refusal("!variables.agent", f"Agents write nothing in Countersign's own namespace, nor to it: {_ASK}")],
+        "validations": [
+            refusal(
+                "!variables.agent",
+                f"Agents write nothing in Countersign's own namespace, nor to it: {_ASK}",
+            )
+        ],
     }
     return policy(site, NAME_INSIDE, spec)

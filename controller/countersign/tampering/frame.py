@@ -59,7 +59,10 @@ def as_written(configuration: Guard) -> list[str]:
     return [together] if len(together := " && ".join(demands)) <= _ROOM else demands
 
 
-FRAMES: Final = {"name": "frames", "expression": f'object.?webhooks.orValue([]).map(hook, has(hook.rules) ? ({_WORDS}).join(" ") : "")'}
+FRAMES: Final = {
+    "name": "frames",
+    "expression": f'object.?webhooks.orValue([]).map(hook, has(hook.rules) ? ({_WORDS}).join(" ") : "")',
+}
 """The variable that `as_written` needs."""
 
 
@@ -69,6 +72,15 @@ def _words(hook: Json) -> list[str]:
     words += [client["url"]] if "url" in client else [client["service"][key] for key in _SERVICE]
     words += [*hook["admissionReviewVersions"], *(each["name"] for each in hook["matchConditions"])]
     for key in _SELECTORS:
-        words += [len(hook[key]), *(f"{each['key']}={each['operator']}" for each in hook[key].get("matchExpressions", ()))]
-    words += [";".join(f"{len(rule[key])}{','.join(rule[key])}" for key in _LISTS) + rule["scope"] for rule in hook["rules"]]
+        words += [
+            len(hook[key]),
+            *(
+                f"{each['key']}={each['operator']}"
+                for each in hook[key].get("matchExpressions", ())
+            ),
+        ]
+    words += [
+        ";".join(f"{len(rule[key])}{','.join(rule[key])}" for key in _LISTS) + rule["scope"]
+        for rule in hook["rules"]
+    ]
     return list(map(str, words))

@@ -32,7 +32,12 @@ _GROUP: Final = "admissionregistration.k8s.io"
 
 def jail(site: Site, identities: Iterable[AgentIdentity]) -> list[Guard]:
     """None where it is not chosen, or where nobody can be named."""
-    subjects = [held for identity in identities for subject in identity.subjects if (held := _subject(subject)) is not None]
+    subjects = [
+        held
+        for identity in identities
+        for subject in identity.subjects
+        if (held := _subject(subject)) is not None
+    ]
     if not site.jail or not subjects:
         return []
     level = {
@@ -41,7 +46,10 @@ def jail(site: Site, identities: Iterable[AgentIdentity]) -> list[Guard]:
             "nominalConcurrencyShares": 0,
             "lendablePercent": 0,
             "borrowingLimitPercent": 0,
-            "limitResponse": {"type": "Queue", "queuing": {"queues": 1, "handSize": 1, "queueLengthLimit": 1}},
+            "limitResponse": {
+                "type": "Queue",
+                "queuing": {"queues": 1, "handSize": 1, "queueLengthLimit": 1},
+            },
         },
     }
     rule = {"verbs": list(_WRITES), "apiGroups": [_GROUP], "resources": ["*"], "clusterScope": True}
@@ -51,7 +59,10 @@ def jail(site: Site, identities: Iterable[AgentIdentity]) -> list[Guard]:
         "rules": [{"subjects": _once(subjects), "resourceRules": [rule]}],
     }
     # The level first: a FlowSchema without its level is not applied.
-    return [flow_control(site, "PriorityLevelConfiguration", NAME, level), flow_control(site, "FlowSchema", NAME, schema)]
+    return [
+        flow_control(site, "PriorityLevelConfiguration", NAME, level),
+        flow_control(site, "FlowSchema", NAME, schema),
+    ]
 
 
 def is_jailed(identity: AgentIdentity) -> bool:
@@ -67,11 +78,16 @@ def _subject(subject: Subject) -> Json | None:
         return None
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
-            return {"kind": "ServiceAccount", "serviceAccount": {"namespace": subject.namespace, "name": subject.name}}
+            return {
+                "kind": "ServiceAccount",
+                "serviceAccount": {"namespace": subject.namespace, "name": subject.name},
+            }
         case SubjectKind.GROUP:
             return {"kind": "Group", "group": {"name": subject.name}}
         case SubjectKind.USER:
-            return None if is_glob(subject.name) else {"kind": "User", "user": {"name": subject.name}}
+            return (
+                None if is_glob(subject.name) else {"kind": "User", "user": {"name": subject.name}}
+            )
 
 
 def _once(subjects: Iterable[Json]) -> list[Json]:

@@ -64,11 +64,16 @@ class _Kept:
         """Whether our last write took the place of what somebody else had written a moment
         before.
         """
-        return self.judged < _version(document) < self.version and form(document) not in (self.form, self.before)
+        return self.judged < _version(document) < self.version and form(document) not in (
+            self.form,
+            self.before,
+        )
 
     def agrees(self, event: str, document: JsonObject) -> bool:
         """Whether an event shows the guard as it should be, or as it was before our last write."""
-        return event != "DELETED" and (form(document) == self.form or 0 < _version(document) <= self.version)
+        return event != "DELETED" and (
+            form(document) == self.form or 0 < _version(document) <= self.version
+        )
 
 
 class GuardKeeper:
@@ -77,7 +82,16 @@ class GuardKeeper:
     `pause`: seconds between two attempts at a write that the guards do not let through yet.
     """
 
-    def __init__(self, api: Api, clock: Clock, watches: Watches, *, told: Told, wake: Callable[[], None], pause: float = _PAUSE) -> None:
+    def __init__(
+        self,
+        api: Api,
+        clock: Clock,
+        watches: Watches,
+        *,
+        told: Told,
+        wake: Callable[[], None],
+        pause: float = _PAUSE,
+    ) -> None:
         self._api = api
         self._clock = clock
         self._told = told
@@ -101,13 +115,21 @@ class GuardKeeper:
         """
         *policies, configuration = wanted
         room, before = asyncio.Semaphore(_AT_ONCE), self._kept.get(configuration.path)
-        if before and self._is_new(configuration) and as_written(before.guard) == as_written(configuration):
+        if (
+            before
+            and self._is_new(configuration)
+            and as_written(before.guard) == as_written(configuration)
+        ):
             await self._bring(configuration, room)  # in the same frame it is in force at once
         changed = [guard for guard in policies if self._is_new(guard)]
         frames = [guard for guard in changed if NOT_AS_WRITTEN in str(guard.body)]
-        answers = await asyncio.gather(*(self._bring(guard, room) for guard in changed if guard not in frames))
+        answers = await asyncio.gather(
+            *(self._bring(guard, room) for guard in changed if guard not in frames)
+        )
         answers += await asyncio.gather(*(self._bring(guard, room) for guard in frames))
-        loaded = asyncio.get_running_loop().time() + (_LOADED * self._pause if answers and not any(answers) else 0)
+        loaded = asyncio.get_running_loop().time() + (
+            _LOADED * self._pause if answers and not any(answers) else 0
+        )
         answers = [*answers, await self._bring(configuration, room)]
         if answers[-1] is not None and not await self._still_asks(configuration):
             instead = list(stand_ins(configuration))
@@ -149,7 +171,9 @@ class GuardKeeper:
             self._standing.discard(path)
         is_being_written = path in self._locks and self._locks[path].locked()
         known = self._kept.get(path)
-        if is_being_written or (known is not None and (not known.agrees(event, document) or known.overwrote(document))):
+        if is_being_written or (
+            known is not None and (not known.agrees(event, document) or known.overwrote(document))
+        ):
             task = asyncio.create_task(self._put_back(path, event, document))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
@@ -175,13 +199,19 @@ class GuardKeeper:
                     self._kept[path] = replace(known, judged=_version(document))
                 return
             # Put back first: whether it was taken by uninstalling is asked in the same moment.
-            answer, owner = await asyncio.gather(self._write(known.guard, exists=event != "DELETED"), self.owner())
+            answer, owner = await asyncio.gather(
+                self._write(known.guard, exists=event != "DELETED"), self.owner()
+            )
             if not owner:
                 await self._remove(path)
                 return
             # Else the event was old, and the guard stood as it should.
             if _version(answer) != known.version:
-                self._told(self._repair(known, What.DELETED if event == "DELETED" else What.CHANGED, document, began))
+                self._told(
+                    self._repair(
+                        known, What.DELETED if event == "DELETED" else What.CHANGED, document, began
+                    )
+                )
             self._took(known.guard, answer, known, _version(document))
 
     def _repair(self, known: _Kept, what: What, found: JsonObject, began: float) -> Repair:
@@ -207,7 +237,10 @@ class GuardKeeper:
         """
         if missing := lacking(guard.body, answer):
             self._kept.pop(guard.path, None)
-            raise ApiError(0, f"A mutating policy or webhook changes {guard.kind} {guard.name}: remove that. {'; '.join(missing[:3])}")
+            raise ApiError(
+                0,
+                f"A mutating policy or webhook changes {guard.kind} {guard.name}: remove that. {'; '.join(missing[:3])}",
+            )
         self._kept[guard.path] = _Kept.of(guard, answer, last, judged)
 
     async def _put(self, guard: Guard) -> None:
@@ -230,8 +263,20 @@ class GuardKeeper:
         live, last = await self._read(guard.path), self._kept.get(guard.path)
         answer = await self._write(guard, exists=live is not None)
         judged = last.version if last else _version(live or answer)
-        if live is not None and guard.path not in self._known and last_writer(live, _OURS) and lacking(guard.body, live):
-            self._told(self._repair(_Kept.of(guard, answer, last, judged), What.CHANGED, live, self._clock.monotonic()))
+        if (
+            live is not None
+            and guard.path not in self._known
+            and last_writer(live, _OURS)
+            and lacking(guard.body, live)
+        ):
+            self._told(
+                self._repair(
+                    _Kept.of(guard, answer, last, judged),
+                    What.CHANGED,
+                    live,
+                    self._clock.monotonic(),
+                )
+            )
         self._known.add(guard.path)
         self._took(guard, answer, last, judged)
 
@@ -242,11 +287,15 @@ class GuardKeeper:
         for _ in range(_ATTEMPTS):
             try:
                 if exists:
-                    return await self._api.patch(guard.path, _restoring(guard), content_type="application/json-patch+json")
+                    return await self._api.patch(
+                        guard.path, _restoring(guard), content_type="application/json-patch+json"
+                    )
                 return await self._api.create(guard.path.rpartition("/")[0], guard.body)
             except (NotFoundError, ConflictError) as error:
                 exists = isinstance(error, ConflictError)
-        raise ConflictError(409, f"The guard {guard.name} is being changed faster than it can be written.")
+        raise ConflictError(
+            409, f"The guard {guard.name} is being changed faster than it can be written."
+        )
 
     async def _read(self, path: str) -> JsonObject | None:
         try:
@@ -259,7 +308,9 @@ class GuardKeeper:
         write this configuration.
         """
         live = await self._read(configuration.path)
-        return live is not None and not lacking(configuration.body["webhooks"], live.get("webhooks") or [])
+        return live is not None and not lacking(
+            configuration.body["webhooks"], live.get("webhooks") or []
+        )
 
     async def _drop(self, path: str) -> None:
         """The chart may give no right to delete a guard of another release.
@@ -271,7 +322,11 @@ class GuardKeeper:
         except ApiError as error:
             if error.status != _FORBIDDEN:
                 raise
-            _log.warning("%s is a guard from another release and is not updated: upgrade to that release, or delete it (%s)", path, error)
+            _log.warning(
+                "%s is a guard from another release and is not updated: upgrade to that release, or delete it (%s)",
+                path,
+                error,
+            )
         self._standing.discard(path)
 
     async def _remove(self, path: str) -> None:
@@ -288,7 +343,10 @@ class GuardKeeper:
         role = await self._read(_OWNER_PATH)
         if role is None or text(role, "metadata", "deletionTimestamp"):
             if self._kept:
-                _log.warning("the ClusterRole %s is gone: Countersign is being uninstalled, so its guards are no longer restored", OWNER)
+                _log.warning(
+                    "the ClusterRole %s is gone: Countersign is being uninstalled, so its guards are no longer restored",
+                    OWNER,
+                )
             self._kept.clear()
             return ""
         return text(role, "metadata", "uid")
@@ -296,8 +354,14 @@ class GuardKeeper:
 
 def _restoring(guard: Guard) -> list[JsonObject]:
     """A JSON patch to the guard as it should be; `add` takes the place of what is there."""
-    metadata = {"labels": guard.body["metadata"]["labels"], "ownerReferences": guard.body["metadata"]["ownerReferences"]}
-    parts = {f"/metadata/{key}": value for key, value in {**metadata, "annotations": {}, "finalizers": []}.items()}
+    metadata = {
+        "labels": guard.body["metadata"]["labels"],
+        "ownerReferences": guard.body["metadata"]["ownerReferences"],
+    }
+    parts = {
+        f"/metadata/{key}": value
+        for key, value in {**metadata, "annotations": {}, "finalizers": []}.items()
+    }
     parts |= {f"/{key}": guard.body[key] for key in ("spec", "webhooks") if key in guard.body}
     return [{"op": "add", "path": path, "value": value} for path, value in parts.items()]
 
@@ -320,4 +384,7 @@ def _version(document: JsonObject) -> int:
 
 def _is_owned(document: JsonObject) -> bool:
     references = items(document, "metadata", "ownerReferences")
-    return any((text(reference, "kind"), text(reference, "name")) == ("ClusterRole", OWNER) for reference in references)
+    return any(
+        (text(reference, "kind"), text(reference, "name")) == ("ClusterRole", OWNER)
+        for reference in references
+    )

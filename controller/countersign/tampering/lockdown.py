@@ -62,7 +62,12 @@ class Tampering:
         # In a lockdown, whatever else happens belongs to its incident: people lift that one alone.
         incident = self._locking.incident if self._locking else self._number()
         if self._locks and self._locking is None:
-            self._locking = Lockdown(incident, self._clock.now().replace(microsecond=0), repair.guard, repair.sentence[:1000])
+            self._locking = Lockdown(
+                incident,
+                self._clock.now().replace(microsecond=0),
+                repair.guard,
+                repair.sentence[:1000],
+            )
         record(self._records, self._clock, incident=incident, repair=asdict(repair))
         task = asyncio.create_task(self._follow(incident, repair))
         self._tasks.add(task)
@@ -71,7 +76,12 @@ class Tampering:
     async def _follow(self, incident: str, repair: Repair) -> None:
         """Starts the lockdown before anything else."""
         await self._lock(None)
-        about = Target(group="admissionregistration.k8s.io", version="v1", resource=repair.collection, name=repair.name)
+        about = Target(
+            group="admissionregistration.k8s.io",
+            version="v1",
+            resource=repair.collection,
+            name=repair.name,
+        )
         message = f"{repair.sentence} Incident {incident}."
         await self._notices.tell(Notice(repair.kind, about, "GuardRepaired", message, warning=True))
 
@@ -110,7 +120,10 @@ class Tampering:
             _log.error(_TAKEN_OUT, lockdown.incident)
             record(self._records, self._clock, lockdownTakenOut=written)
             return
-        _log.error("LOCKED DOWN: no guarded change of an agent passes until people lift incident %s", lockdown.incident)
+        _log.error(
+            "LOCKED DOWN: no guarded change of an agent passes until people lift incident %s",
+            lockdown.incident,
+        )
         record(self._records, self._clock, lockdown=written)
 
 
@@ -127,7 +140,12 @@ def _is_lifted_by_creation(default: ProtectedEnvironment, lockdown: Lockdown) ->
 def lockdown_condition(default: ProtectedEnvironment) -> Condition:
     lockdown = unlifted(default)
     if lockdown is None:
-        return Condition("LockedDown", holds=False, reason="NotLocked", message="Agents' changes pass once they are approved.")
+        return Condition(
+            "LockedDown",
+            holds=False,
+            reason="NotLocked",
+            message="Agents' changes pass once they are approved.",
+        )
     message = (
         f"{lockdown.what} No guarded change of an agent is let through, signed for or not, until people have looked into it and "
         f"a second human has signed for spec.lockdownLifted: {lockdown.incident}."

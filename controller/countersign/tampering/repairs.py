@@ -54,15 +54,25 @@ class Repair:
 
 def differences(wanted: Any, found: Any) -> tuple[str, ...]:
     """One `path: wanted -> found` for each leaf that differs, as many as a person reads."""
-    lines = [f"{path or 'all of it'}: {_side(one)} -> {_side(other)}" for path, one, other in _differing(wanted, found, "")]
-    return tuple(lines) if len(lines) <= MOST_LINES else (*lines[:MOST_LINES], f"and {len(lines) - MOST_LINES} more places")
+    lines = [
+        f"{path or 'all of it'}: {_side(one)} -> {_side(other)}"
+        for path, one, other in _differing(wanted, found, "")
+    ]
+    return (
+        tuple(lines)
+        if len(lines) <= MOST_LINES
+        else (*lines[:MOST_LINES], f"and {len(lines) - MOST_LINES} more places")
+    )
 
 
 def lacking(wanted: Any, found: Any) -> tuple[str, ...]:
     """The same for what of `wanted` is not found; what the API server adds of its own does not
     count.
     """
-    lines = [f"{path}: {_side(one)} -> {_side(other)}" for path, one, other in _differing(wanted, found, "", only_wanted=True)]
+    lines = [
+        f"{path}: {_side(one)} -> {_side(other)}"
+        for path, one, other in _differing(wanted, found, "", only_wanted=True)
+    ]
     return tuple(lines[:MOST_LINES])
 
 
@@ -78,16 +88,25 @@ def last_writer(document: JsonObject, ours: str) -> str:
     return newest[1]
 
 
-def _differing(wanted: Any, found: Any, path: str, *, only_wanted: bool = False) -> Iterator[tuple[str, Any, Any]]:
+def _differing(
+    wanted: Any, found: Any, path: str, *, only_wanted: bool = False
+) -> Iterator[tuple[str, Any, Any]]:
     if isinstance(wanted, Mapping) and isinstance(found, Mapping):
         keys = wanted if only_wanted else sorted(wanted.keys() | found.keys())
         for key in keys:
             step = f"{path}.{key}" if path else str(key)
-            yield from _differing(wanted.get(key, _ABSENT), found.get(key, _ABSENT), step, only_wanted=only_wanted)
+            yield from _differing(
+                wanted.get(key, _ABSENT), found.get(key, _ABSENT), step, only_wanted=only_wanted
+            )
     elif _is_list(wanted) and _is_list(found):
         one, other = _keyed(wanted), _keyed(found)
         for key in dict.fromkeys((*one, *other)):  # what was added to a list is a difference always
-            yield from _differing(one.get(key, _ABSENT), other.get(key, _ABSENT), f"{path}[{key}]", only_wanted=only_wanted)
+            yield from _differing(
+                one.get(key, _ABSENT),
+                other.get(key, _ABSENT),
+                f"{path}[{key}]",
+                only_wanted=only_wanted,
+            )
     elif only_wanted and found is _ABSENT and not wanted and wanted is not False and wanted != 0:
         return  # the API server omits empty fields
     elif wanted is _ABSENT or found is _ABSENT or canonical(wanted) != canonical(found):
@@ -101,7 +120,11 @@ def _is_list(value: Any) -> bool:
 def _keyed(values: Sequence[Any]) -> dict[str, Any]:
     """Entries by their names where all have one of their own, else by their places."""
     names = [text(value, "name") if isinstance(value, Mapping) else "" for value in values]
-    keys = names if all(names) and len(set(names)) == len(names) else [str(index) for index in range(len(values))]
+    keys = (
+        names
+        if all(names) and len(set(names)) == len(names)
+        else [str(index) for index in range(len(values))]
+    )
     return dict(zip(keys, values, strict=True))
 
 

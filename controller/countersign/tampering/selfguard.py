@@ -43,12 +43,21 @@ SECOND_NAME: Final = "countersign-guards-2"
 _PREFIX: Final = "countersign-"
 _CONFIGURATIONS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
 _DEFINITIONS: Final = ("customresourcedefinitions", "customresourcedefinitions/status")
-_FLOWS: Final = ("flowschemas", "flowschemas/status", "prioritylevelconfigurations", "prioritylevelconfigurations/status")
+_FLOWS: Final = (
+    "flowschemas",
+    "flowschemas/status",
+    "prioritylevelconfigurations",
+    "prioritylevelconfigurations/status",
+)
 
 
 def self_policies(site: Site, configuration: Guard) -> list[Guard]:
     """`configuration`: the webhook configuration that is to be in force with them."""
-    webhook, definition, role = resource_in(_CONFIGURATIONS), resource_in(["customresourcedefinitions"]), resource_in(["clusterroles"])
+    webhook, definition, role = (
+        resource_in(_CONFIGURATIONS),
+        resource_in(["customresourcedefinitions"]),
+        resource_in(["clusterroles"]),
+    )
     name = optional_name()
     by_operator = f"{USERNAME} == {literal(site.operator)}"
     collected = every(operation("DELETE"), f"{USERNAME} in {literals(GARBAGE_COLLECTORS)}")
@@ -70,7 +79,11 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
         "matchConstraints": constraints(
             Rule("admissionregistration.k8s.io", _CONFIGURATIONS, ["CREATE", "UPDATE", "DELETE"]),
             Rule("apiextensions.k8s.io", _DEFINITIONS, ["CREATE", "UPDATE", "DELETE"]),
-            Rule("apiregistration.k8s.io", ["apiservices", "apiservices/status"], ["CREATE", "UPDATE", "DELETE"]),
+            Rule(
+                "apiregistration.k8s.io",
+                ["apiservices", "apiservices/status"],
+                ["CREATE", "UPDATE", "DELETE"],
+            ),
             Rule("rbac.authorization.k8s.io", ["clusterroles"], ["CREATE", "UPDATE"]),
             Rule("flowcontrol.apiserver.k8s.io", _FLOWS, ["CREATE", "UPDATE", "DELETE"]),
             Rule("", ["namespaces"], ["DELETE"], names=[site.namespace]),
@@ -83,13 +96,19 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
                 f"The webhook configuration {CONFIGURATION} is kept by Countersign's operator. To remove Countersign, uninstall its Helm release.",
             ),
             refusal(
-                some(negated(definition), by_operator, every(has_subresource("status"), by_server), _same_definition()),
+                some(
+                    negated(definition),
+                    by_operator,
+                    every(has_subresource("status"), by_server),
+                    _same_definition(),
+                ),
                 "Countersign's CustomResourceDefinitions are kept by its operator, which brings newer ones by itself: leave them out of what you apply. "
                 "Deleting one would delete every signature: uninstall the Helm release first.",
             ),
             refusal(
                 some(
-                    negated(every(definition, operation("CREATE", "UPDATE"))), 'object.?spec.conversion.strategy.orValue("None") == "None"'
+                    negated(every(definition, operation("CREATE", "UPDATE"))),
+                    'object.?spec.conversion.strategy.orValue("None") == "None"',
                 ),
                 "Countersign's CustomResourceDefinitions have no conversion webhook: whoever answers it would say what every signature says. "
                 "Leave spec.conversion out; where it is not yours, a mutating policy or webhook puts it there: remove that.",
@@ -99,7 +118,10 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
                 f"The API {GROUP} is served by its CustomResourceDefinitions: another server in its place could forge every signature.",
             ),
             refusal(
-                some(negated(every(served, operation("CREATE", "UPDATE"))), "!has(object.spec) || !has(object.spec.service)"),
+                some(
+                    negated(every(served, operation("CREATE", "UPDATE"))),
+                    "!has(object.spec) || !has(object.spec.service)",
+                ),
                 f"The API {GROUP} has no server of its own: leave spec.service out; where it is not yours, a mutating policy or webhook "
                 "puts it there: remove that.",
             ),
@@ -116,10 +138,20 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
                 f"Countersign's guards would stay without its namespace, and Helm could no longer uninstall them. First: helm uninstall countersign --namespace {site.namespace}",
             ),
             refusal(
-                some(negated(every(webhook, operation("CREATE", "UPDATE"), f"{name} == {literal(HISTORY)}")), leads_to_us(site)),
+                some(
+                    negated(
+                        every(
+                            webhook, operation("CREATE", "UPDATE"), f"{name} == {literal(HISTORY)}"
+                        )
+                    ),
+                    leads_to_us(site),
+                ),
                 NOT_AS_WRITTEN,
             ),
-            *(refusal(some(negated(written), demand), NOT_AS_WRITTEN) for demand in as_written(configuration)),
+            *(
+                refusal(some(negated(written), demand), NOT_AS_WRITTEN)
+                for demand in as_written(configuration)
+            ),
         ],
     }
     return [*policy(site, NAME, spec), *policy(site, SECOND_NAME, spec)]

@@ -11,7 +11,12 @@ from countersign.decision.snapshot import Snapshot
 
 
 def with_context(
-    request: Request, snapshot: Snapshot, verdict: Verdict, warnings: tuple[str, ...] = (), *, answer: Answer | None = None
+    request: Request,
+    snapshot: Snapshot,
+    verdict: Verdict,
+    warnings: tuple[str, ...] = (),
+    *,
+    answer: Answer | None = None,
 ) -> Answer:
     """The answer to a verdict, with the requester and the reasons.
 
@@ -44,7 +49,9 @@ def _recognised(who: Actor, answer: Answer, *, dry_run: bool) -> tuple[str, ...]
     if not isinstance(who, Agent) or (answer.allowed and not would):
         return ()
     held = " (would be refused: an environment is in Audit mode)" if would else ""
-    return (f"countersign: recognised as agent {', '.join(who.identities)}, run by {', '.join(who.sponsors)}{held}",)
+    return (
+        f"countersign: recognised as agent {', '.join(who.identities)}, run by {', '.join(who.sponsors)}{held}",
+    )
 
 
 def _audit(who: Actor, verdict: Verdict, reason: Reason) -> dict[str, str]:
@@ -69,7 +76,9 @@ def _chain(who: Actor, verdict: Verdict) -> dict[str, object]:
         "reviewers": _reviewers(verdict),
         "environments": sorted(environment.meta.name for environment in verdict.held),
         "changeRequest": verdict.request.meta.name if verdict.request else "",
-        "approvals": [vote.approval for vote in verdict.standing.tally.signed] if verdict.standing else [],
+        "approvals": [vote.approval for vote in verdict.standing.tally.signed]
+        if verdict.standing
+        else [],
     }
 
 

@@ -43,4 +43,8 @@ class ApiServerProbe:
     def ready(self) -> str:
         """Empty, or how long the API server has been silent."""
         silent = self._clock.monotonic() - self._heard
-        return "" if silent <= SILENCE else f"the API server has not answered this replica for {silent:.0f} s."
+        return (
+            ""
+            if silent <= SILENCE
+            else f"the API server has not answered this replica for {silent:.0f} s."
+        )

@@ -75,7 +75,12 @@ def application(
 
     `others`: further endpoints for POST requests, by path. `callers` and `seconds`: see `Posts`.
     """
-    app = FastAPI(docs_url=None, redoc_url=None, openapi_url=None, telemetry={"tracing": False, "metrics": False, "logs": False})
+    app = FastAPI(
+        docs_url=None,
+        redoc_url=None,
+        openapi_url=None,
+        telemetry={"tracing": False, "metrics": False, "logs": False},
+    )
     paths: dict[str, tuple[posts.Counters | None, posts.Answer]] = {
         PATH: (metrics, reviewing(service, metrics)),
         f"/{HEARTBEAT}": (None, heartbeat),
@@ -93,7 +98,9 @@ def application(
     @app.get("/readyz")
     async def readyz(request: HttpRequest) -> Response:
         leaving = "shutting down" if request.state.connection.web.leaving else ""
-        reasons = [reason for reason in (leaving, service.ready(), *(check() for check in ready)) if reason]
+        reasons = [
+            reason for reason in (leaving, service.ready(), *(check() for check in ready)) if reason
+        ]
         if reasons:
             return PlainTextResponse("\n".join(reasons), status_code=HTTPStatus.SERVICE_UNAVAILABLE)
         return PlainTextResponse("ok")
@@ -110,8 +117,14 @@ def _only_at(app: ASGIApp, path: Callable[[], str]) -> ASGIApp:
     """The history answers only at its whole path."""
 
     async def checked(scope: Scope, receive: Receive, send: Send) -> None:
-        is_wrong = scope["path"].startswith(HISTORY) and not compare_digest(ascii(scope["path"]), ascii(path()))
-        await (Response(status_code=HTTPStatus.NOT_FOUND, headers={"connection": "close"}) if is_wrong else app)(scope, receive, send)
+        is_wrong = scope["path"].startswith(HISTORY) and not compare_digest(
+            ascii(scope["path"]), ascii(path())
+        )
+        await (
+            Response(status_code=HTTPStatus.NOT_FOUND, headers={"connection": "close"})
+            if is_wrong
+            else app
+        )(scope, receive, send)
 
     return checked
 
@@ -121,12 +134,18 @@ def reviewing(service: ReviewService, metrics: EndpointMetrics) -> posts.Answer:
         request = decode(body)
         try:
             answer = await service.review(request, deadline=time.monotonic() + DECISION)
-            return posts.Reply(HTTPStatus.OK, encode(request.uid, answer), decided=answer.reason is not Reason.UNABLE)
+            return posts.Reply(
+                HTTPStatus.OK,
+                encode(request.uid, answer),
+                decided=answer.reason is not Reason.UNABLE,
+            )
         except Exception:  # noqa: BLE001  (an error must never allow a request)
             metrics.failed()
             _log.exception("review %s: deciding failed, so it was refused", request.uid)
             return posts.Reply(
-                HTTPStatus.OK, encode(request.uid, refusal.unable("an internal error; see the webhook's log.")), decided=False
+                HTTPStatus.OK,
+                encode(request.uid, refusal.unable("an internal error; see the webhook's log.")),
+                decided=False,
             )
 
     return answer
@@ -139,4 +158,10 @@ async def heartbeat(body: bytes) -> posts.Reply:
     """
     request = decode(body)
     heard = Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=(HEARD,))
-    return posts.Reply(HTTPStatus.OK, encode(request.uid, heard if request.dry_run else refusal.unable("only dry runs are answered here.")))
+    return posts.Reply(
+        HTTPStatus.OK,
+        encode(
+            request.uid,
+            heard if request.dry_run else refusal.unable("only dry runs are answered here."),
+        ),
+    )

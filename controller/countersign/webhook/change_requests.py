@@ -37,7 +37,9 @@ class ApiRequests:
         except ApiError as error:
             # Other people's policies may answer 422 too.
             if error.status == _INVALID and _BY_SCHEMA in str(error):
-                raise WireError(f"People cannot sign for this change, so Countersign refuses it: {error}") from error
+                raise WireError(
+                    f"People cannot sign for this change, so Countersign refuses it: {error}"
+                ) from error
             raise UnableError(f"no change request could be written ({error}).") from error
         return True
 

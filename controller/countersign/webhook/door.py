@@ -43,7 +43,14 @@ def refused_at_once(request: Request, snapshot: Snapshot) -> Answer | None:
     """The refusal by a rule that needs nothing but the request."""
     if agent_of(request.user, snapshot) is None:
         return None
-    row = next((row for row in RULES if row.judge is None and row.meets(request) and _refuses(row, snapshot)), None)
+    row = next(
+        (
+            row
+            for row in RULES
+            if row.judge is None and row.meets(request) and _refuses(row, snapshot)
+        ),
+        None,
+    )
     return _against(request, snapshot, row, row.says) if row else None
 
 
@@ -58,20 +65,28 @@ class Door:
         rows = [row for row in RULES if row.meets(request)]
         try:
             async with asyncio.timeout(timeout):
-                look = await self._live.look(Question(namespace=home_of(request.user)), timeout=timeout)
+                look = await self._live.look(
+                    Question(namespace=home_of(request.user)), timeout=timeout
+                )
                 return await self._judge(request, rows, look.snapshot, timeout)
         except TimeoutError as error:
             raise UnableError("reading the rights of the account took too long.") from error
 
-    async def _judge(self, request: Request, rows: Sequence[Row], snapshot: Snapshot, timeout: float) -> Answer | Signable:
+    async def _judge(
+        self, request: Request, rows: Sequence[Row], snapshot: Snapshot, timeout: float
+    ) -> Answer | Signable:
         if not rows:  # a newer operator may know more rules
-            answer = refusal.unknown(f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry.")
+            answer = refusal.unknown(
+                f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry."
+            )
             return with_context(request, snapshot, Withhold(Reason.UNKNOWN), answer=answer)
         if not listing(request.namespace, snapshot):
             rows = [row for row in rows if not row.cloud]
         who = agent_of(request.user, snapshot)
         if who is None:
-            return await self._of_others(request, next((row for row in rows if row.cloud), None), snapshot, timeout)
+            return await self._of_others(
+                request, next((row for row in rows if row.cloud), None), snapshot, timeout
+            )
         if refused := refused_at_once(request, snapshot):
             return refused
         signable = None
@@ -88,7 +103,9 @@ class Door:
                     continue
         return signable or with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
 
-    async def _of_others(self, request: Request, row: Row | None, snapshot: Snapshot, timeout: float) -> Answer | Signable:
+    async def _of_others(
+        self, request: Request, row: Row | None, snapshot: Snapshot, timeout: float
+    ) -> Answer | Signable:
         """People are held by the environments that list a cloud account.
 
         Machines go on with what has passed.
@@ -113,11 +130,22 @@ class Door:
             return _against(request, snapshot, row, finding)
         return with_context(request, snapshot, permit)
 
-    async def _case(self, row: Row, request: Request, who: Agent | Human, snapshot: Snapshot, timeout: float) -> Case:
+    async def _case(
+        self, row: Row, request: Request, who: Agent | Human, snapshot: Snapshot, timeout: float
+    ) -> Case:
         read = await self._live.target(row.reads(request), timeout=timeout) if row.reads else None
-        return Case(request, who, snapshot, AT_LEAST, read, row.account.of(variables(request, read)) if row.account else "")
+        return Case(
+            request,
+            who,
+            snapshot,
+            AT_LEAST,
+            read,
+            row.account.of(variables(request, read)) if row.account else "",
+        )
 
-    async def _finding(self, row: Row, request: Request, who: Agent, snapshot: Snapshot, timeout: float) -> Finding:
+    async def _finding(
+        self, row: Row, request: Request, who: Agent, snapshot: Snapshot, timeout: float
+    ) -> Finding:
         if row.judge is None:
             return row.says
         case = await self._case(row, request, who, snapshot, timeout)
@@ -128,9 +156,18 @@ class Door:
             return row.judge(case) if listing(request.namespace, snapshot, account) else None
         case = replace(case, strength=await self._strengths.of(snapshot))
         finding = row.judge(case)
-        if isinstance(finding, str) or not account or agent_of(user_of(request.namespace, account), snapshot):
+        if (
+            isinstance(finding, str)
+            or not account
+            or agent_of(user_of(request.namespace, account), snapshot)
+        ):
             return finding
-        return row.judge(replace(case, strength=await self._strengths.checked(case.strength, request.namespace, account)))
+        return row.judge(
+            replace(
+                case,
+                strength=await self._strengths.checked(case.strength, request.namespace, account),
+            )
+        )
 
 
 def _refuses(row: Row, snapshot: Snapshot) -> bool:
@@ -143,11 +180,23 @@ def _against(request: Request, snapshot: Snapshot, row: Row, sentence: str) -> A
         within = "" if request.kind == NAMESPACES else request.namespace
         resource = request.resource + ("/token" if request.subresource == "token" else "")
         target = Target(request.group, request.version, resource, request.target_name, within)
-        case = refusal.Case(snapshot.directory.identify(request.user), request.operation, target, snapshot.cluster.name)
-        answer = with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=refusal.forbidden(case, sentence))
+        case = refusal.Case(
+            snapshot.directory.identify(request.user),
+            request.operation,
+            target,
+            snapshot.cluster.name,
+        )
+        answer = with_context(
+            request, snapshot, Withhold(Reason.FORBIDDEN), answer=refusal.forbidden(case, sentence)
+        )
     else:
         trying = tuple(snapshot.environments.values())
-        answer = with_context(request, snapshot, Permit(Reason.AUDIT if trying else Reason.NOT_HELD, trying), (sentence,))
+        answer = with_context(
+            request,
+            snapshot,
+            Permit(Reason.AUDIT if trying else Reason.NOT_HELD, trying),
+            (sentence,),
+        )
     return by_rule(answer, row.name)
 
 

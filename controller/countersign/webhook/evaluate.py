@@ -9,9 +9,26 @@ from typing import Final, Protocol
 
 from countersign.cluster_state.views import Question
 from countersign.decision.answer import Reason
-from countersign.decision.classify import Access, Deletion, GuardedChange, Relabelling, Setting, gives_up_address, stops
+from countersign.decision.classify import (
+    Access,
+    Deletion,
+    GuardedChange,
+    Relabelling,
+    Setting,
+    gives_up_address,
+    stops,
+)
 from countersign.decision.coverage import Hold
-from countersign.decision.decide import Facts, Permit, Verdict, Withhold, current_round, decide, holding, may_be_own_work
+from countersign.decision.decide import (
+    Facts,
+    Permit,
+    Verdict,
+    Withhold,
+    current_round,
+    decide,
+    holding,
+    may_be_own_work,
+)
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Actor, Agent
 from countersign.decision.keeping import kept_for, own_work_times
@@ -19,12 +36,25 @@ from countersign.decision.registration import registration_is_closed
 from countersign.decision.replicas import as_asked
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.setting_changes import SettingHold, Writable, notes, setting_hold
-from countersign.decision.setting_validation import NOTHING_FOUND, Findings, check_environment, check_identity, check_reviewer
+from countersign.decision.setting_validation import (
+    NOTHING_FOUND,
+    Findings,
+    check_environment,
+    check_identity,
+    check_reviewer,
+)
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, mapping, text
 from countersign.resources.guarded_kinds import NAMESPACES, REVIEWERS, fixed_losses
 from countersign.resources.profile import Profile
-from countersign.resources.types import AgentIdentity, Approval, Losses, ProtectedEnvironment, Reviewer, Target
+from countersign.resources.types import (
+    AgentIdentity,
+    Approval,
+    Losses,
+    ProtectedEnvironment,
+    Reviewer,
+    Target,
+)
 from countersign.signatures.statement import Act, act_of
 
 
@@ -34,7 +64,9 @@ class Parsers(Protocol):
     Raises CountersignError that names the field and the remedy.
     """
 
-    def setting(self, resource: str, document: JsonObject) -> AgentIdentity | Reviewer | ProtectedEnvironment: ...
+    def setting(
+        self, resource: str, document: JsonObject
+    ) -> AgentIdentity | Reviewer | ProtectedEnvironment: ...
 
     def approval(self, document: JsonObject) -> Approval: ...
 
@@ -55,13 +87,9 @@ _NO_ROOM: Final = (
     "Name agents by a group, a glob or all accounts of a namespace, or remove identities that are no longer used."
 )
 
-_BY_A_CONTROLLER: Final = (
-    "countersign: after this update, a controller would delete the object, so the update needs signatures like a deletion"
-)
+_BY_A_CONTROLLER: Final = "countersign: after this update, a controller would delete the object, so the update needs signatures like a deletion"
 
-_UNADDRESSED: Final = (
-    "countersign: without its load balancer, the Service loses its address for good, so the update needs signatures like a deletion"
-)
+_UNADDRESSED: Final = "countersign: without its load balancer, the Service loses its address for good, so the update needs signatures like a deletion"
 
 _NO_EFFECT: Final = "spec.whenAgentsCanImpersonate has no effect. Set spec.protectFrom to also hold back the people and accounts that an agent could impersonate."
 
@@ -105,7 +133,14 @@ class Judge:
         self._parsers = parsers
         self._terms = terms
 
-    def judge(self, request: Request, change: GuardedChange, snapshot: Snapshot, now: datetime, losses: Mapping[Target, Losses]) -> Judged:
+    def judge(
+        self,
+        request: Request,
+        change: GuardedChange,
+        snapshot: Snapshot,
+        now: datetime,
+        losses: Mapping[Target, Losses],
+    ) -> Judged:
         """Raises UnableError if the snapshot lacks what the rule needs, and CountersignError for an
         unreadable object of ours.
         """
@@ -116,13 +151,20 @@ class Judge:
         # Agents may never do this, so there is no need to parse it.
         if isinstance(change, Setting) and not isinstance(who, Agent):
             setting = self._setting(request, change, who, snapshot, now)
-            hold, findings, closed_for_good = setting.result.hold, setting.findings, setting.result.closed_for_good
+            hold, findings, closed_for_good = (
+                setting.result.hold,
+                setting.findings,
+                setting.result.closed_for_good,
+            )
         elif isinstance(change, Setting):
             hold, closed_for_good = Hold((), ()), False
         else:
             # Scaling to zero deletes no claims.
             counted = None if stops(request) else losses.get(change.target)
-            hold, closed_for_good = holding(change, who, request.user, snapshot, self._terms.profile, counted), False
+            hold, closed_for_good = (
+                holding(change, who, request.user, snapshot, self._terms.profile, counted),
+                False,
+            )
         facts = Facts(
             who=who,
             user=request.user,
@@ -131,43 +173,93 @@ class Judge:
             now=now,
             cool_off=self._terms.cool_off,
             hold=hold,
-            namespace=snapshot.namespaces.get(change.target.namespace) if change.target.namespace else None,
+            namespace=snapshot.namespaces.get(change.target.namespace)
+            if change.target.namespace
+            else None,
             created=_created(request),
             losses=losses,
         )
-        verdict = Withhold(Reason.FORBIDDEN, sentence=_NO_DEFAULT) if closed_for_good else decide(facts)
-        if isinstance(verdict, Withhold) and isinstance(change, Deletion) and request.operation is Operation.UPDATE and not change.stop:
-            findings = Findings(warnings=(_UNADDRESSED if gives_up_address(request) else _BY_A_CONTROLLER,))
+        verdict = (
+            Withhold(Reason.FORBIDDEN, sentence=_NO_DEFAULT) if closed_for_good else decide(facts)
+        )
+        if (
+            isinstance(verdict, Withhold)
+            and isinstance(change, Deletion)
+            and request.operation is Operation.UPDATE
+            and not change.stop
+        ):
+            findings = Findings(
+                warnings=(_UNADDRESSED if gives_up_address(request) else _BY_A_CONTROLLER,)
+            )
         if setting is not None:
-            told = notes(setting.old, setting.new, setting.result.weaker, passes=isinstance(verdict, Permit) and not request.dry_run)
-            findings = replace(findings, warnings=(*findings.warnings, *(f"countersign: {note}" for note in told)))
+            told = notes(
+                setting.old,
+                setting.new,
+                setting.result.weaker,
+                passes=isinstance(verdict, Permit) and not request.dry_run,
+            )
+            findings = replace(
+                findings, warnings=(*findings.warnings, *(f"countersign: {note}" for note in told))
+            )
         return Judged(facts, verdict, findings)
 
-    def _setting(self, request: Request, change: Setting, who: Actor, snapshot: Snapshot, now: datetime) -> "_Setting":
-        old = self._parsers.setting(request.resource, request.old_object) if request.old_object is not None else None
-        new = self._parsers.setting(request.resource, request.object) if request.object is not None else None
+    def _setting(
+        self, request: Request, change: Setting, who: Actor, snapshot: Snapshot, now: datetime
+    ) -> "_Setting":
+        old = (
+            self._parsers.setting(request.resource, request.old_object)
+            if request.old_object is not None
+            else None
+        )
+        new = (
+            self._parsers.setting(request.resource, request.object)
+            if request.object is not None
+            else None
+        )
         if change.operation is Operation.DELETE:
             new = None
         result: SettingHold = setting_hold(change, old, new, who, request.user, snapshot, now)
-        findings = self._check(new, snapshot, now, request.user) if new is not None else NOTHING_FOUND
+        findings = (
+            self._check(new, snapshot, now, request.user) if new is not None else NOTHING_FOUND
+        )
         if old is not None and findings.errors:
             known = set(self._check(old, snapshot, now, request.user).errors)
-            findings = Findings(tuple(error for error in findings.errors if error not in known), findings.warnings)
+            findings = Findings(
+                tuple(error for error in findings.errors if error not in known), findings.warnings
+            )
         if isinstance(new, ProtectedEnvironment):
             before = old if isinstance(old, ProtectedEnvironment) else None
             faults = glass_faults(before, new, who, request.user, now, self._terms.glass_ahead)
-            idle = (_NO_EFFECT,) if "whenAgentsCanImpersonate" in mapping(request.object, "spec") else ()
-            findings = replace(findings, errors=(*findings.errors, *faults), warnings=(*findings.warnings, *idle))
+            idle = (
+                (_NO_EFFECT,)
+                if "whenAgentsCanImpersonate" in mapping(request.object, "spec")
+                else ()
+            )
+            findings = replace(
+                findings, errors=(*findings.errors, *faults), warnings=(*findings.warnings, *idle)
+            )
         return _Setting(old, new, result, findings)
 
-    def _check(self, new: AgentIdentity | Reviewer | ProtectedEnvironment, snapshot: Snapshot, now: datetime, by: UserInfo) -> Findings:
+    def _check(
+        self,
+        new: AgentIdentity | Reviewer | ProtectedEnvironment,
+        snapshot: Snapshot,
+        now: datetime,
+        by: UserInfo,
+    ) -> Findings:
         match new:
             case AgentIdentity():
-                return self._with_room(new, snapshot, check_identity(new, snapshot, our_namespace=self._terms.our_namespace, by=by))
+                return self._with_room(
+                    new,
+                    snapshot,
+                    check_identity(new, snapshot, our_namespace=self._terms.our_namespace, by=by),
+                )
             case Reviewer():
                 return check_reviewer(new, snapshot, now)
             case ProtectedEnvironment():
-                return check_environment(new, snapshot, closed=registration_is_closed(snapshot, now), now=now)
+                return check_environment(
+                    new, snapshot, closed=registration_is_closed(snapshot, now), now=now
+                )
 
     def _with_room(self, new: AgentIdentity, snapshot: Snapshot, findings: Findings) -> Findings:
         """Refuse a new identity if it does not fit into the guards.
@@ -178,7 +270,9 @@ class Judge:
         # The API server sets creationTimestamp after admission. Without one, the new object would
         # count as the oldest.
         placed = replace(new, meta=known.meta if known else replace(new.meta, created=_LAST))
-        if new.meta.name not in self._parsers.without_room({**snapshot.identities, new.meta.name: placed}.values()):
+        if new.meta.name not in self._parsers.without_room(
+            {**snapshot.identities, new.meta.name: placed}.values()
+        ):
             return findings
         return replace(findings, errors=(*findings.errors, _NO_ROOM))
 
@@ -191,9 +285,17 @@ def question(judged: Judged) -> Question:
     current round is certainly the last one.
     """
     facts, target = judged.facts, judged.facts.change.target
-    own_work = isinstance(judged.verdict, Permit) and judged.verdict.reason is not Reason.GLASS_BROKEN and may_be_own_work(facts)
+    own_work = (
+        isinstance(judged.verdict, Permit)
+        and judged.verdict.reason is not Reason.GLASS_BROKEN
+        and may_be_own_work(facts)
+    )
     wanted = [*_names(facts.act, facts.snapshot)]
-    losses = (target,) if isinstance(facts.change, Deletion) and (own_work or fixed_losses(target) is None) else ()
+    losses = (
+        (target,)
+        if isinstance(facts.change, Deletion) and (own_work or fixed_losses(target) is None)
+        else ()
+    )
     if facts.deletion_act:
         wanted += _names(facts.deletion_act, facts.snapshot)
     if (act := facts.namespace_act) and (around := current_round(act.digest, facts.snapshot)):
@@ -216,7 +318,11 @@ def _in_the_place_of_others(facts: Facts) -> tuple[Target, ...]:
     What replaces something that people signed for is no own work.
     """
     target, around = facts.change.target, facts.namespace
-    return (target,) if around is None else (target, Target("", "v1", "namespaces", around.meta.name, uid=around.meta.uid))
+    return (
+        (target,)
+        if around is None
+        else (target, Target("", "v1", "namespaces", around.meta.name, uid=around.meta.uid))
+    )
 
 
 def must_be_kept(judged: Judged) -> bool:
@@ -228,7 +334,11 @@ def must_be_kept(judged: Judged) -> bool:
     if judged.verdict.reason is Reason.OWN_WORK:
         return own_work_times(judged.verdict.held)[1] > timedelta()
     approved = judged.verdict.request if isinstance(judged.verdict, Permit) else None
-    return approved is not None and isinstance(judged.facts.change, Deletion) and kept_for(approved, judged.facts.snapshot) > timedelta()
+    return (
+        approved is not None
+        and isinstance(judged.facts.change, Deletion)
+        and kept_for(approved, judged.facts.snapshot) > timedelta()
+    )
 
 
 def _names(act: Act, snapshot: Snapshot) -> Iterator[str]:
@@ -245,7 +355,11 @@ def _names(act: Act, snapshot: Snapshot) -> Iterator[str]:
 
 def _may_register_freely(facts: Facts) -> bool:
     change = facts.change
-    return isinstance(change, Setting) and change.kind == REVIEWERS and not registration_is_closed(facts.snapshot, facts.now)
+    return (
+        isinstance(change, Setting)
+        and change.kind == REVIEWERS
+        and not registration_is_closed(facts.snapshot, facts.now)
+    )
 
 
 def _namespace(facts: Facts) -> str:
@@ -274,7 +388,12 @@ def needs_count(judged: Judged) -> bool:
     """
     change, verdict = judged.facts.change, judged.verdict
     is_new = isinstance(verdict, Withhold) and verdict.next_round > 0
-    return is_new and isinstance(change, Deletion) and change.kind != NAMESPACES and fixed_losses(change.target) is None
+    return (
+        is_new
+        and isinstance(change, Deletion)
+        and change.kind != NAMESPACES
+        and fixed_losses(change.target) is None
+    )
 
 
 def is_forbidden(judged: Judged) -> bool:

@@ -20,7 +20,9 @@ class JustSigned:
 
     def add(self, request: str) -> None:
         now = self._clock.monotonic()
-        self._signed = {name: at for name, at in self._signed.items() if now - at < _JUST} | {request: now}
+        self._signed = {name: at for name, at in self._signed.items() if now - at < _JUST} | {
+            request: now
+        }
 
     def __contains__(self, request: str) -> bool:
         return self._clock.monotonic() - self._signed.get(request, float("-inf")) < _JUST

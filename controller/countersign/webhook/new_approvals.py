@@ -23,17 +23,26 @@ class NewApprovals:
 
     async def check(self, request: Request, approval: Approval, deadline: float) -> Answer:
         asked = Question(requests=(approval.change_request,))
-        look = await self._outside.live.look(asked, timeout=self._outside.left(deadline, LOOK_SECONDS))
+        look = await self._outside.live.look(
+            asked, timeout=self._outside.left(deadline, LOOK_SECONDS)
+        )
         change_request = look.snapshot.requests.get(approval.change_request)
-        said: dict[str, object] = {"changeRequest": approval.change_request, "verdict": approval.verdict.value}
+        said: dict[str, object] = {
+            "changeRequest": approval.change_request,
+            "verdict": approval.verdict.value,
+        }
         try:
-            vote = check(approval, change_request, request.user, look.snapshot, self._outside.clock.now())
+            vote = check(
+                approval, change_request, request.user, look.snapshot, self._outside.clock.now()
+            )
             if change_request is not None and approval.verdict is not ReviewerVerdict.REJECT:
                 await self._check_target(change_request, deadline)
         except ApprovalRefused as refused:
             answer = refusal.invalid((str(refused),), refused.fault, refused.signature)
             answer = with_context(request, look.snapshot, Withhold(Reason.INVALID), answer=answer)
-            return saying(answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value})
+            return saying(
+                answer, {**said, "fault": refused.fault.value}, {"fault": refused.fault.value}
+            )
         self._just_signed.add(approval.change_request)
         answer = with_context(request, look.snapshot, Permit(Reason.ACCEPTED))
         return saying(answer, {**said, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer})
@@ -43,7 +52,9 @@ class NewApprovals:
         it.
         """
         try:
-            live = await self._outside.live.target(signed.target, timeout=self._outside.left(deadline, LOOK_SECONDS))
+            live = await self._outside.live.target(
+                signed.target, timeout=self._outside.left(deadline, LOOK_SECONDS)
+            )
         except UnableError:
             return  # the decision about the deletion compares it again
         check_target(signed, live)

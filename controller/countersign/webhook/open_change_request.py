@@ -57,7 +57,9 @@ class Opening:
     Until then, this object remembers it.
     """
 
-    def __init__(self, requests: Requests, *, ttl: timedelta, bounds: Bounds, remember: timedelta) -> None:
+    def __init__(
+        self, requests: Requests, *, ttl: timedelta, bounds: Bounds, remember: timedelta
+    ) -> None:
         self._requests = requests
         self._ttl = ttl
         self._bounds = bounds
@@ -77,24 +79,37 @@ class Opening:
         if _is_shown(own, facts):
             return None  # another replica has opened it since the verdict, so it adds nothing
         unseen = [request for key, (_, request) in self._recent.items() if key != own]
-        return reached(_requester(facts.who), self._bounds, facts.snapshot, unseen, facts.now, gone=self._gone)
+        return reached(
+            _requester(facts.who), self._bounds, facts.snapshot, unseen, facts.now, gone=self._gone
+        )
 
-    async def recount(self, full: Full, facts: Facts, verdict: Withhold, live: LiveLook, *, timeout: float) -> Full | None:
+    async def recount(
+        self, full: Full, facts: Facts, verdict: Withhold, live: LiveLook, *, timeout: float
+    ) -> Full | None:
         """Check the limit again without requests whose targets are gone, since nobody has to decide
         on them.
         """
         known = {request.target.uid for request in facts.snapshot.requests.values()}
         self._looked = {uid: at for uid, at in self._looked.items() if uid in known}
         self._gone &= known
-        last = {request.target: self._looked.get(request.target.uid, _NEVER) for request in full.waiting if request.target.uid}
-        due = sorted((target for target, at in last.items() if abs(facts.now - at) >= _LOOK_EVERY), key=last.__getitem__)[:_LOOKS]
+        last = {
+            request.target: self._looked.get(request.target.uid, _NEVER)
+            for request in full.waiting
+            if request.target.uid
+        }
+        due = sorted(
+            (target for target, at in last.items() if abs(facts.now - at) >= _LOOK_EVERY),
+            key=last.__getitem__,
+        )[:_LOOKS]
         # Set at once, so that concurrent requests do not look too.
         self._looked |= dict.fromkeys((target.uid for target in due), facts.now)
         gone = await asyncio.gather(*(_is_gone(target, live, timeout) for target in due))
         self._gone |= {target.uid for target, is_gone in zip(due, gone, strict=True) if is_gone}
         return self.full(facts, verdict)
 
-    async def find(self, facts: Facts, verdict: Withhold, *, timeout: float) -> ChangeRequest | None:
+    async def find(
+        self, facts: Facts, verdict: Withhold, *, timeout: float
+    ) -> ChangeRequest | None:
         """The request of the verdict's next round, if another replica has opened it and memory does
         not have it yet. Raises UnableError.
         """
@@ -105,7 +120,9 @@ class Opening:
                 return existing
         return None
 
-    async def open(self, facts: Facts, verdict: Withhold, losses: Losses, *, timeout: float) -> Opened | Full:
+    async def open(
+        self, facts: Facts, verdict: Withhold, losses: Losses, *, timeout: float
+    ) -> Opened | Full:
         """Write the request of the verdict's next round. Raises UnableError."""
         # Check again, directly before writing: other requests may have been opened since.
         if full := self.full(facts, verdict):
@@ -159,7 +176,9 @@ async def _is_gone(target: Target, live: LiveLook, timeout: float) -> bool:
         found = await live.target(target, timeout=timeout)
     except UnableError:
         return False
-    return text(found, "metadata", "uid") != target.uid or bool(text(found, "metadata", "deletionTimestamp"))
+    return text(found, "metadata", "uid") != target.uid or bool(
+        text(found, "metadata", "deletionTimestamp")
+    )
 
 
 def _is_same(existing: ChangeRequest, draft: ChangeRequest) -> bool:
@@ -204,8 +223,15 @@ def required_signatures(facts: Facts, verdict: Withhold) -> int:
 
 def _sponsor_logins(facts: Facts) -> tuple[str, ...]:
     """An identity names a sponsor by a username, or by their Reviewer."""
-    people, sponsors = facts.snapshot.reviewers, facts.who.sponsors if isinstance(facts.who, Agent) else ()
-    return tuple(login for name in sponsors for login in (people[name].usernames if name in people else (name,)))
+    people, sponsors = (
+        facts.snapshot.reviewers,
+        facts.who.sponsors if isinstance(facts.who, Agent) else (),
+    )
+    return tuple(
+        login
+        for name in sponsors
+        for login in (people[name].usernames if name in people else (name,))
+    )
 
 
 def _requester(who: Agent | Human | Machine) -> Requester:

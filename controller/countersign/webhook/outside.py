@@ -50,7 +50,9 @@ class Outside:
         missing from the decision log.
         """
         try:
-            self.log.append(decision(request, answer, now=self.clock.now(), milliseconds=seconds * 1000))
+            self.log.append(
+                decision(request, answer, now=self.clock.now(), milliseconds=seconds * 1000)
+            )
         except Exception:  # noqa: BLE001  # after any error, the decision may not be recorded
             _log.exception("recording the decision on review %s failed", request.uid)
             self.metrics.unrecorded()

@@ -8,7 +8,9 @@ from countersign.policies.shards import deal
 from countersign.resources import schema as wire
 from countersign.resources.types import AgentIdentity, Approval, ProtectedEnvironment, Reviewer
 
-_SETTINGS: Final[Mapping[str, Callable[[JsonObject], AgentIdentity | Reviewer | ProtectedEnvironment]]] = {
+_SETTINGS: Final[
+    Mapping[str, Callable[[JsonObject], AgentIdentity | Reviewer | ProtectedEnvironment]]
+] = {
     "agentidentities": wire.parse_agent_identity,
     "reviewers": wire.parse_reviewer,
     "protectedenvironments": wire.parse_environment,
@@ -16,7 +18,9 @@ _SETTINGS: Final[Mapping[str, Callable[[JsonObject], AgentIdentity | Reviewer | 
 
 
 class WireParsers:
-    def setting(self, resource: str, document: JsonObject) -> AgentIdentity | Reviewer | ProtectedEnvironment:
+    def setting(
+        self, resource: str, document: JsonObject
+    ) -> AgentIdentity | Reviewer | ProtectedEnvironment:
         return _SETTINGS[resource](document)
 
     def approval(self, document: JsonObject) -> Approval:

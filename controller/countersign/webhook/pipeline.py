@@ -46,7 +46,14 @@ from countersign.resources.guarded_kinds import KINDS, NAMESPACES
 from countersign.resources.types import ChangeRequest, Losses, Target
 from countersign.webhook.annotations import saying, with_context
 from countersign.webhook.door import Door, by_rule, refused_at_once
-from countersign.webhook.evaluate import Judge, Judged, is_forbidden, must_be_kept, needs_count, question
+from countersign.webhook.evaluate import (
+    Judge,
+    Judged,
+    is_forbidden,
+    must_be_kept,
+    needs_count,
+    question,
+)
 from countersign.webhook.just_signed import JustSigned
 from countersign.webhook.new_approvals import NewApprovals
 from countersign.webhook.open_change_request import Opening, required_signatures
@@ -92,7 +99,9 @@ class Review:
         answer = self._outside.recorded(request, answer, seconds) or self._with_requester(
             request, refusal.unable("the decision could not be recorded.")
         )
-        self._outside.metrics.decided(allowed=answer.allowed, reason=answer.reason.value, seconds=seconds)
+        self._outside.metrics.decided(
+            allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
+        )
         if "rule" in answer.audit and not answer.allowed and not request.dry_run:
             self._outside.metrics.refused_by(answer.audit["rule"])
         if answer.reason is Reason.AUDIT and not request.dry_run:
@@ -108,12 +117,16 @@ class Review:
             return self._with_requester(request, refusal.invalid((str(error),)))
         except Exception:  # noqa: BLE001  # invariant 1: every error is a refusal
             _log.exception("review %s failed", request.uid)
-            return self._with_requester(request, refusal.unable("an internal error; see the webhook's log."))
+            return self._with_requester(
+                request, refusal.unable("an internal error; see the webhook's log.")
+            )
 
     def _with_requester(self, request: Request, answer: Answer) -> Answer:
         """A refusal without a verdict, with the requester if it is known."""
         try:
-            return with_context(request, self._outside.state.snapshot(), Withhold(answer.reason), answer=answer)
+            return with_context(
+                request, self._outside.state.snapshot(), Withhold(answer.reason), answer=answer
+            )
         # The cluster is not known yet, which usually is the reason of the refusal.
         except UnableError:
             return _without_context(answer)
@@ -132,7 +145,9 @@ class Review:
             case NotGuarded():
                 return with_context(request, snapshot, Permit(Reason.NOT_GUARDED))
             case Misunderstood(why=why):
-                return with_context(request, snapshot, Withhold(Reason.UNKNOWN), answer=refusal.unknown(why))
+                return with_context(
+                    request, snapshot, Withhold(Reason.UNKNOWN), answer=refusal.unknown(why)
+                )
             case Countersigning():
                 return await self._countersigned(request, deadline)
             case Shrinking() as change:
@@ -144,13 +159,22 @@ class Review:
             case (Deletion() | Relabelling() | Setting()) as change:
                 return await self._guarded(request, change, snapshot, deadline)
 
-    async def _guarded(self, request: Request, change: GuardedChange, snapshot: Snapshot, deadline: float) -> Answer:
+    async def _guarded(
+        self, request: Request, change: GuardedChange, snapshot: Snapshot, deadline: float
+    ) -> Answer:
         judged = self._judge.judge(request, change, snapshot, self._outside.clock.now(), {})  # 2
         if judged.findings.errors and not is_forbidden(judged):
-            return with_context(request, judged.facts.snapshot, Withhold(Reason.INVALID), answer=refusal.invalid(judged.findings.errors))
+            return with_context(
+                request,
+                judged.facts.snapshot,
+                Withhold(Reason.INVALID),
+                answer=refusal.invalid(judged.findings.errors),
+            )
         if needs_count(judged):
             counted = {change.target: await self._losses(judged, deadline)}
-            judged = self._judge.judge(request, change, self._outside.state.snapshot(), self._outside.clock.now(), counted)
+            judged = self._judge.judge(
+                request, change, self._outside.state.snapshot(), self._outside.clock.now(), counted
+            )
         look: Look | None = None
         if isinstance(judged.verdict, Permit) or self._may_be_signed(judged.verdict):  # 3
             judged, look = await self._look(request, judged, question(judged), deadline)
@@ -159,18 +183,33 @@ class Review:
                 case Permit() if look is not None:
                     if judged.findings.errors:
                         return with_context(
-                            request, judged.facts.snapshot, Withhold(Reason.INVALID), answer=refusal.invalid(judged.findings.errors)
+                            request,
+                            judged.facts.snapshot,
+                            Withhold(Reason.INVALID),
+                            answer=refusal.invalid(judged.findings.errors),
                         )
-                    if judged.verdict.reason in _ALTHOUGH_HELD and (dropping := await self._dropping(request, judged, deadline)):
+                    if judged.verdict.reason in _ALTHOUGH_HELD and (
+                        dropping := await self._dropping(request, judged, deadline)
+                    ):
                         return dropping
-                    if must_be_kept(judged) and (look.disks or not await self._is_in_history(request, judged, deadline)):
+                    if must_be_kept(judged) and (
+                        look.disks or not await self._is_in_history(request, judged, deadline)
+                    ):
                         return _not_kept(request, judged, judged.verdict, look.disks)
-                    allowed = with_context(request, judged.facts.snapshot, judged.verdict, judged.findings.warnings)
-                    return saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {}) if allowed.reason is Reason.AUDIT else allowed
+                    allowed = with_context(
+                        request, judged.facts.snapshot, judged.verdict, judged.findings.warnings
+                    )
+                    return (
+                        saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {})
+                        if allowed.reason is Reason.AUDIT
+                        else allowed
+                    )
                 case Withhold() as verdict:
                     answer = await self._withheld(request, judged, verdict, deadline)  # 4
                     if isinstance(answer, Answer):
-                        return replace(answer, warnings=(*answer.warnings, *judged.findings.warnings))
+                        return replace(
+                            answer, warnings=(*answer.warnings, *judged.findings.warnings)
+                        )
                     judged, look = await self._look(request, judged, answer, deadline)
                 case Permit():
                     raise UnableError("an allow without a live look")
@@ -178,34 +217,57 @@ class Review:
 
     async def _is_in_history(self, request: Request, judged: Judged, deadline: float) -> bool:
         history = self._outside.history
-        return history is None or await history.keep_signed(request, judged.verdict.request, self._outside.left(deadline, LOOK_SECONDS))
+        return history is None or await history.keep_signed(
+            request, judged.verdict.request, self._outside.left(deadline, LOOK_SECONDS)
+        )
 
     def _may_be_signed(self, verdict: Withhold) -> bool:
-        return verdict.reason is Reason.PENDING and verdict.request is not None and verdict.request.meta.name in self._just_signed
+        return (
+            verdict.reason is Reason.PENDING
+            and verdict.request is not None
+            and verdict.request.meta.name in self._just_signed
+        )
 
-    async def _look(self, request: Request, judged: Judged, asked: Question, deadline: float) -> tuple[Judged, Look]:
+    async def _look(
+        self, request: Request, judged: Judged, asked: Question, deadline: float
+    ) -> tuple[Judged, Look]:
         """Look until the verdict needs nothing more. Raises UnableError."""
         for _ in range(_ATTEMPTS):
-            look = await self._outside.live.look(asked, timeout=self._outside.left(deadline, LOOK_SECONDS))
+            look = await self._outside.live.look(
+                asked, timeout=self._outside.left(deadline, LOOK_SECONDS)
+            )
             now = self._outside.clock.now()
-            judged = self._judge.judge(request, judged.facts.change, look.snapshot, now, look.losses)
+            judged = self._judge.judge(
+                request, judged.facts.change, look.snapshot, now, look.losses
+            )
             further = question(judged)
             if asked.answers(further):
                 return judged, look
             asked = asked.and_also(further)
         raise UnableError("other requests are changing the same change request at this moment.")
 
-    async def _withheld(self, request: Request, judged: Judged, verdict: Withhold, deadline: float) -> Answer | Question:
+    async def _withheld(
+        self, request: Request, judged: Judged, verdict: Withhold, deadline: float
+    ) -> Answer | Question:
         """The refusal. If another replica has opened the same request before us, a question for one
         more look instead.
         """
         facts = judged.facts
-        case = refusal.Case(facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name)
+        case = refusal.Case(
+            facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name
+        )
         current = verdict.request
         if verdict.reason is Reason.LOCKED:
-            return with_context(request, facts.snapshot, verdict, answer=refusal.locked(case, lockdown_in(facts.snapshot)))
+            return with_context(
+                request,
+                facts.snapshot,
+                verdict,
+                answer=refusal.locked(case, lockdown_in(facts.snapshot)),
+            )
         if verdict.reason is Reason.FORBIDDEN:
-            return with_context(request, facts.snapshot, verdict, answer=refusal.forbidden(case, verdict.sentence))
+            return with_context(
+                request, facts.snapshot, verdict, answer=refusal.forbidden(case, verdict.sentence)
+            )
         if verdict.reason is Reason.REJECTED and current is not None:
             answer = refusal.rejected(case, current, verdict.sentence, verdict.until)
             return with_context(request, facts.snapshot, verdict, answer=answer)
@@ -213,35 +275,68 @@ class Review:
             return dropping
         if request.dry_run:
             name = current.meta.name if current and not verdict.next_round else ""
-            touches = may_confirm(facts.who, facts.change.target, verdict.held, facts.snapshot, facts.now) is not None
-            answer = refusal.dry_run(case, required_signatures(facts, verdict), name, confirming=touches)
+            touches = (
+                may_confirm(facts.who, facts.change.target, verdict.held, facts.snapshot, facts.now)
+                is not None
+            )
+            answer = refusal.dry_run(
+                case, required_signatures(facts, verdict), name, confirming=touches
+            )
             if dry_run_passes(facts):
                 passing = Permit(Reason.DRY_RUN, verdict.held, verdict.request)
-                return with_context(request, facts.snapshot, passing, (f"countersign: {answer.message}",))
+                return with_context(
+                    request, facts.snapshot, passing, (f"countersign: {answer.message}",)
+                )
             return with_context(request, facts.snapshot, verdict, answer=answer)
         if not verdict.next_round and current is not None:
-            answer = refusal.pending(case, current, verdict.standing, ended_before(current, facts), advice(request, current, facts))
+            answer = refusal.pending(
+                case,
+                current,
+                verdict.standing,
+                ended_before(current, facts),
+                advice(request, current, facts),
+            )
             return with_context(request, facts.snapshot, verdict, answer=answer)
         if full := self._opening.full(facts, verdict):
-            known = await self._opening.find(facts, verdict, timeout=self._outside.left(deadline, _WRITE_SECONDS))
+            known = await self._opening.find(
+                facts, verdict, timeout=self._outside.left(deadline, _WRITE_SECONDS)
+            )
             if known is not None:
                 return _besides(question(judged), known)
             full = await self._opening.recount(
-                full, facts, verdict, self._outside.live, timeout=self._outside.left(deadline, _WRITE_SECONDS)
+                full,
+                facts,
+                verdict,
+                self._outside.live,
+                timeout=self._outside.left(deadline, _WRITE_SECONDS),
             )
         if full:
-            return with_context(request, facts.snapshot, verdict, answer=refusal.limited(case, full))
-        is_there, losses = await asyncio.gather(self._is_there(judged, deadline), self._losses(judged, deadline))
+            return with_context(
+                request, facts.snapshot, verdict, answer=refusal.limited(case, full)
+            )
+        is_there, losses = await asyncio.gather(
+            self._is_there(judged, deadline), self._losses(judged, deadline)
+        )
         if not is_there:
             return with_context(request, facts.snapshot, verdict, answer=refusal.no_target(case))
-        opened = await self._opening.open(facts, verdict, losses, timeout=self._outside.left(deadline, _WRITE_SECONDS))
+        opened = await self._opening.open(
+            facts, verdict, losses, timeout=self._outside.left(deadline, _WRITE_SECONDS)
+        )
         if isinstance(opened, Full):
-            return with_context(request, facts.snapshot, verdict, answer=refusal.limited(case, opened))
+            return with_context(
+                request, facts.snapshot, verdict, answer=refusal.limited(case, opened)
+            )
         if not opened.created:
             return _besides(question(judged), opened.request)
         state = standing(opened.request, facts.snapshot, facts.now)  # says who can sign
         written = replace(verdict, request=opened.request, standing=state)
-        answer = refusal.pending(case, opened.request, state, ended_before(opened.request, facts), advice(request, opened.request, facts))
+        answer = refusal.pending(
+            case,
+            opened.request,
+            state,
+            ended_before(opened.request, facts),
+            advice(request, opened.request, facts),
+        )
         return with_context(request, facts.snapshot, written, answer=answer)
 
     async def _dropping(self, request: Request, judged: Judged, deadline: float) -> Answer | None:
@@ -249,16 +344,26 @@ class Review:
         counted them, and nobody would keep them.
         """
         old, facts = request.old_object, judged.facts
-        deletes = any(text(each, *POLICY, "whenScaled") == "Delete" for each in (old, request.object))
+        deletes = any(
+            text(each, *POLICY, "whenScaled") == "Delete" for each in (old, request.object)
+        )
         if old is None or not deletes or not leaves_no_replica(request):
             return None
         target = facts.change.target
-        lost = claims_of(old, await self._outside.live.claims(target.namespace, timeout=self._outside.left(deadline, LOOK_SECONDS)))
+        lost = claims_of(
+            old,
+            await self._outside.live.claims(
+                target.namespace, timeout=self._outside.left(deadline, LOOK_SECONDS)
+            ),
+        )
         if not lost:
             return None
         case = refusal.Case(facts.who, request.operation, target, facts.snapshot.cluster.name)
         answer = refusal.drops_claims(case, f"{target.namespace}/{target.name}", lost)
-        return by_rule(with_context(request, facts.snapshot, Withhold(Reason.FORBIDDEN), answer=answer), "DropsClaims")
+        return by_rule(
+            with_context(request, facts.snapshot, Withhold(Reason.FORBIDDEN), answer=answer),
+            "DropsClaims",
+        )
 
     async def _is_there(self, judged: Judged, deadline: float) -> bool:
         """Check that the target exists before a change request is written: reviews can be forged.
@@ -266,11 +371,17 @@ class Review:
         Memory has all namespaces.
         """
         target = judged.facts.change.target
-        known = judged.facts.snapshot.namespaces.get(target.name) if target.kind == NAMESPACES else None
-        if operation_of(judged.facts.change) == "CREATE" or (known is not None and known.meta.uid == target.uid):
+        known = (
+            judged.facts.snapshot.namespaces.get(target.name) if target.kind == NAMESPACES else None
+        )
+        if operation_of(judged.facts.change) == "CREATE" or (
+            known is not None and known.meta.uid == target.uid
+        ):
             return True
         try:
-            live = await self._outside.live.target(target, timeout=self._outside.left(deadline, _WRITE_SECONDS))
+            live = await self._outside.live.target(
+                target, timeout=self._outside.left(deadline, _WRITE_SECONDS)
+            )
         except UnableError:
             losses = judged.facts.losses.get(target)
             if target.kind in KINDS or losses is None or not losses.claims:
@@ -284,9 +395,13 @@ class Review:
             return Losses()
         if target in judged.facts.losses:
             return judged.facts.losses[target]
-        return await self._outside.live.losses(target, timeout=self._outside.left(deadline, _WRITE_SECONDS))
+        return await self._outside.live.losses(
+            target, timeout=self._outside.left(deadline, _WRITE_SECONDS)
+        )
 
-    async def _shrinking(self, request: Request, change: Shrinking, snapshot: Snapshot, deadline: float) -> Answer:
+    async def _shrinking(
+        self, request: Request, change: Shrinking, snapshot: Snapshot, deadline: float
+    ) -> Answer:
         """Refuse agents a change that would delete claims.
 
         They can keep the claims instead, so nobody has to sign.
@@ -295,43 +410,77 @@ class Review:
         if not isinstance(
             snapshot.directory.identify(request.user), Agent
         ):  # memory may be old, and never allows a request without a live look
-            snapshot = (await live.look(Question(), timeout=self._outside.left(deadline, LOOK_SECONDS))).snapshot
+            snapshot = (
+                await live.look(Question(), timeout=self._outside.left(deadline, LOOK_SECONDS))
+            ).snapshot
         who = snapshot.directory.identify(request.user)
         if isinstance(who, Agent):
-            stateful_set = change.new or await live.target(owner, timeout=self._outside.left(deadline, LOOK_SECONDS))
-            claims = await live.claims(owner.namespace, timeout=self._outside.left(deadline, LOOK_SECONDS)) if stateful_set else ()
+            stateful_set = change.new or await live.target(
+                owner, timeout=self._outside.left(deadline, LOOK_SECONDS)
+            )
+            claims = (
+                await live.claims(
+                    owner.namespace, timeout=self._outside.left(deadline, LOOK_SECONDS)
+                )
+                if stateful_set
+                else ()
+            )
             if stateful_set and (lost := dropped(stateful_set, claims, new=change.new is not None)):
                 case = refusal.Case(who, request.operation, change.target, snapshot.cluster.name)
                 answer = refusal.drops_claims(case, f"{owner.namespace}/{owner.name}", lost)
-                return by_rule(with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=answer), "DropsClaims")
+                return by_rule(
+                    with_context(request, snapshot, Withhold(Reason.FORBIDDEN), answer=answer),
+                    "DropsClaims",
+                )
         if change.owned is not None:
             return await self._guarded(request, change.owned, snapshot, deadline)
         if change.stops:
             return await self._stopping(request, change.target, snapshot, deadline)
-        return with_context(request, snapshot, Permit(Reason.NOT_GUARDED if isinstance(who, Agent) else Reason.NOT_HELD))
+        return with_context(
+            request,
+            snapshot,
+            Permit(Reason.NOT_GUARDED if isinstance(who, Agent) else Reason.NOT_HELD),
+        )
 
     async def _by_rules(self, request: Request, deadline: float) -> Answer:
         found = await self._door.judge(request, timeout=self._outside.left(deadline, LOOK_SECONDS))
         if isinstance(found, Answer):
             return found
-        return by_rule(await self._guarded(request, found.access, found.snapshot, deadline), found.rule)
+        return by_rule(
+            await self._guarded(request, found.access, found.snapshot, deadline), found.rule
+        )
 
-    async def _stopping(self, request: Request, target: Target, snapshot: Snapshot, deadline: float) -> Answer:
+    async def _stopping(
+        self, request: Request, target: Target, snapshot: Snapshot, deadline: float
+    ) -> Answer:
         """Judge the request like an update of the object itself.
 
         So a signature covers both ways to scale the object to zero.
         """
-        live = await self._outside.live.target(target, timeout=self._outside.left(deadline, LOOK_SECONDS))
+        live = await self._outside.live.target(
+            target, timeout=self._outside.left(deadline, LOOK_SECONDS)
+        )
         change = deletion_of(replace(request, old_object=live)) if live is not None else None
         if not isinstance(change, Deletion) or change.target.uid != target.uid:
-            case = refusal.Case(snapshot.directory.identify(request.user), request.operation, target, snapshot.cluster.name)
-            return with_context(request, snapshot, Withhold(Reason.NO_TARGET), answer=refusal.no_target(case))
+            case = refusal.Case(
+                snapshot.directory.identify(request.user),
+                request.operation,
+                target,
+                snapshot.cluster.name,
+            )
+            return with_context(
+                request, snapshot, Withhold(Reason.NO_TARGET), answer=refusal.no_target(case)
+            )
         return await self._guarded(replace(request, old_object=live), change, snapshot, deadline)
 
     async def _countersigned(self, request: Request, deadline: float) -> Answer:
         if request.object is None:
-            return self._with_requester(request, refusal.unknown("The Approval is missing from the review."))
-        return await self._approvals.check(request, self._outside.parsers.approval(request.object), deadline)
+            return self._with_requester(
+                request, refusal.unknown("The Approval is missing from the review.")
+            )
+        return await self._approvals.check(
+            request, self._outside.parsers.approval(request.object), deadline
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,9 +505,13 @@ def _not_kept(request: Request, judged: Judged, verdict: Permit, disks: Sequence
     (docs/rules.md, What is kept).
     """
     facts = judged.facts
-    case = refusal.Case(facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name)
+    case = refusal.Case(
+        facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name
+    )
     withheld = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)
-    return with_context(request, facts.snapshot, withheld, answer=refusal.not_kept(case, verdict.request, disks))
+    return with_context(
+        request, facts.snapshot, withheld, answer=refusal.not_kept(case, verdict.request, disks)
+    )
 
 
 def _counts(losses: Losses | None) -> dict[str, int]:

@@ -23,7 +23,17 @@ from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
 from countersign.decision.keeping import takes_others_along
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
-from countersign.history.entry import BODY, HEAD, LABEL_ASIDE, MOST_BYTES, Entry, Place, name_of_creation, pack, store_of
+from countersign.history.entry import (
+    BODY,
+    HEAD,
+    LABEL_ASIDE,
+    MOST_BYTES,
+    Entry,
+    Place,
+    name_of_creation,
+    pack,
+    store_of,
+)
 from countersign.history.fields import changed, digest, substance
 from countersign.history.kinds import is_passing, is_sealed
 from countersign.http.admission_review import ReviewRefused, decode, encode
@@ -77,7 +87,10 @@ class Recorder:
         self._contents = contents
         self._behind: set[asyncio.Task[ApiError | None]] = set()
         self._counted = Counter(
-            "countersign_history_changes_total", "Changes for the history, by whether they were kept.", ["kept"], registry=registry
+            "countersign_history_changes_total",
+            "Changes for the history, by whether they were kept.",
+            ["kept"],
+            registry=registry,
         )
         self._counted.labels("false")
 
@@ -98,11 +111,20 @@ class Recorder:
                 # The garbage collector may now delete it unseen. This entry counts only once the
                 # object is gone.
                 await self._keep(replace(request, operation=Operation.DELETE, object=None))
-            lost = "" if request.dry_run or self._needs_signatures(request) else await self._keep(request)
+            lost = (
+                ""
+                if request.dry_run or self._needs_signatures(request)
+                else await self._keep(request)
+            )
         except UnableError as error:
-            raise ReviewRefused(f"Countersign cannot keep it now: {error}", HTTPStatus.SERVICE_UNAVAILABLE) from error
+            raise ReviewRefused(
+                f"Countersign cannot keep it now: {error}", HTTPStatus.SERVICE_UNAVAILABLE
+            ) from error
         warnings = (f"countersign: nobody can undo this: {lost}",) if lost else ()
-        return Reply(HTTPStatus.OK, encode(request.uid, Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=warnings)))
+        return Reply(
+            HTTPStatus.OK,
+            encode(request.uid, Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=warnings)),
+        )
 
     def path(self) -> str:
         """Where the API server posts; "" while that is unknown."""
@@ -115,17 +137,24 @@ class Recorder:
         """Whether /validate, which the API server asks at the same time, either refuses this
         deletion or calls `keep_signed`.
         """
-        is_deletion = request.operation is Operation.DELETE and request.user.username not in BUILTIN_CONTROLLERS
+        is_deletion = (
+            request.operation is Operation.DELETE
+            and request.user.username not in BUILTIN_CONTROLLERS
+        )
         change = classify(request) if is_deletion and request.kind in KINDS else None
         if not isinstance(change, Deletion):
             return False
         try:
-            verdict = self._judge.judge(request, change, self._state.snapshot(), self._clock.now(), {}).verdict
+            verdict = self._judge.judge(
+                request, change, self._state.snapshot(), self._clock.now(), {}
+            ).verdict
         except CountersignError:
             return False  # in doubt it is kept: `undo` sees whether the object is still there
         return isinstance(verdict, Withhold) or verdict.request is not None
 
-    async def keep_signed(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
+    async def keep_signed(
+        self, request: Request, signed: ChangeRequest | None, seconds: float
+    ) -> bool:
         """Keep a deletion that /validate is about to allow.
 
         False if the API servers would not show us yet what goes with it.
@@ -138,7 +167,10 @@ class Recorder:
         path = f"/apis/{API_VERSION}/changerequests/{signed.meta.name}"
         try:
             async with asyncio.timeout(seconds):
-                while takes_others_along(request.kind) and text(await self._api.get(path), "status", "outcome") not in _READY:  # noqa: ASYNC110  # another process writes it
+                while (  # noqa: ASYNC110  # another process writes it
+                    takes_others_along(request.kind)
+                    and text(await self._api.get(path), "status", "outcome") not in _READY
+                ):
                     await asyncio.sleep(_PAUSE)
         except (TimeoutError, ApiError):
             return False
@@ -148,9 +180,15 @@ class Recorder:
     async def _keep(self, request: Request, *, signed: bool = False) -> str:
         """Returns why it is not kept, if the requester should hear of that. Raises UnableError."""
         snapshot, subject = self._state.snapshot(), request.old_object or request.object or {}
-        within = "" if (request.group, request.resource) == ("", "namespaces") else request.namespace
+        within = (
+            "" if (request.group, request.resource) == ("", "namespaces") else request.namespace
+        )
         place = Place(request.group, request.version, request.resource, within, request.target_name)
-        if place.home in self._ours or is_passing(place, subject) or text(subject, "metadata", "deletionTimestamp"):
+        if (
+            place.home in self._ours
+            or is_passing(place, subject)
+            or text(subject, "metadata", "deletionTimestamp")
+        ):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
         is_aside = LABEL_ASIDE in strings(request.object or subject, "metadata", "labels")
@@ -165,10 +203,20 @@ class Recorder:
             packed, lost = b"", "the contents of Secrets are not kept"
         elif len(packed) > MOST_BYTES:
             packed, lost = b"", "it is too large to keep"
-        who, now, namespace = snapshot.directory.identify(request.user), self._clock.now(), snapshot.namespaces.get(within)
-        created = text(subject, "metadata", "uid") if request.operation is Operation.CREATE and isinstance(who, Agent) else ""
+        who, now, namespace = (
+            snapshot.directory.identify(request.user),
+            self._clock.now(),
+            snapshot.namespaces.get(within),
+        )
+        created = (
+            text(subject, "metadata", "uid")
+            if request.operation is Operation.CREATE and isinstance(who, Agent)
+            else ""
+        )
         entry = Entry(
-            name=name_of_creation(created, who.username) if created else f"change-{secrets.token_hex(6)}",
+            name=name_of_creation(created, who.username)
+            if created
+            else f"change-{secrets.token_hex(6)}",
             at=now,
             until=now + (span or _AT_LEAST),
             operation=request.operation.value,
@@ -184,10 +232,14 @@ class Recorder:
             lost=lost,
         )
         # A task, so that it is also written if the API server stops waiting.
-        writing = asyncio.create_task(self._write(entry, packed, ",".join(each.meta.name for each in environments)))
+        writing = asyncio.create_task(
+            self._write(entry, packed, ",".join(each.meta.name for each in environments))
+        )
         self._behind.add(writing)
         writing.add_done_callback(self._behind.discard)
-        waits = request.operation is Operation.DELETE or is_aside or len(self._behind) > _MOST_BEHIND
+        waits = (
+            request.operation is Operation.DELETE or is_aside or len(self._behind) > _MOST_BEHIND
+        )
         if waits and (error := await asyncio.shield(writing)):
             if (is_controller or signed) and _may_pass(error):
                 raise UnableError(str(error))
@@ -204,16 +256,31 @@ class Recorder:
         data = {BODY: base64.b64encode(packed).decode("ascii")} if packed else {}
         metadata = entry.metadata()
         metadata["annotations"][ANNOTATION_ENVIRONMENTS] = environments
-        listed = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": {} if entry.sealed else data}
+        listed = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": metadata,
+            "binaryData": {} if entry.sealed else data,
+        }
         try:
             made = await self._api.create(f"{self._root}/configmaps", listed, timeout=_SECONDS)
             if entry.sealed:
-                await self._api.create(f"{self._root}/secrets", _seal(entry, made, data), timeout=_SECONDS)
+                await self._api.create(
+                    f"{self._root}/secrets", _seal(entry, made, data), timeout=_SECONDS
+                )
         except ApiError as error:
             # Not the message: a policy that refuses a Secret may quote it.
-            _log.error("not kept: %s of %a by %a: HTTP status %d", entry.operation, entry.place.words, entry.username, error.status)
+            _log.error(
+                "not kept: %s of %a by %a: HTTP status %d",
+                entry.operation,
+                entry.place.words,
+                entry.username,
+                error.status,
+            )
             self._counted.labels("false").inc()
-            return ApiError(error.status, f"writing the history failed with HTTP status {error.status}")
+            return ApiError(
+                error.status, f"writing the history failed with HTTP status {error.status}"
+            )
         self._counted.labels("false" if entry.lost else "true").inc()
         return None
 
@@ -224,9 +291,21 @@ def _owners(document: JsonObject | None) -> tuple[str, ...]:
 
 def _seal(entry: Entry, listed: JsonObject, data: JsonObject) -> Json:
     """The garbage collector deletes it with its entry."""
-    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": entry.name, "uid": text(listed, "metadata", "uid")}
+    owner = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "name": entry.name,
+        "uid": text(listed, "metadata", "uid"),
+    }
     metadata = {"name": entry.name, "labels": {HEAD: entry.name}, "ownerReferences": [owner]}
-    return {"apiVersion": "v1", "kind": "Secret", "type": HEAD, "immutable": True, "metadata": metadata, "data": data}
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "type": HEAD,
+        "immutable": True,
+        "metadata": metadata,
+        "data": data,
+    }
 
 
 def _may_pass(error: ApiError) -> bool:
@@ -234,7 +313,12 @@ def _may_pass(error: ApiError) -> bool:
 
     A quota or a full etcd must not hold a deletion up.
     """
-    return error.status in (0, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
+    return error.status in (
+        0,
+        HTTPStatus.TOO_MANY_REQUESTS,
+        HTTPStatus.SERVICE_UNAVAILABLE,
+        HTTPStatus.GATEWAY_TIMEOUT,
+    )
 
 
 def _environments(place: Place, snapshot: Snapshot) -> tuple[ProtectedEnvironment, ...]:
@@ -251,6 +335,8 @@ def _body(request: Request, place: Place) -> JsonObject | None:
     if request.operation is Operation.CREATE:
         return {"digest": digest(substance(new))}
     if request.subresource == "scale":  # it leaves zero out
-        old, new = ({"spec": {"replicas": mapping(each, "spec").get("replicas", 0)}} for each in (old, new))
+        old, new = (
+            {"spec": {"replicas": mapping(each, "spec").get("replicas", 0)}} for each in (old, new)
+        )
     fields = changed(old, new, secret=place.kind == "secrets")
     return {"fields": fields} if fields else None

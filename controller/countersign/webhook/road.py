@@ -49,18 +49,32 @@ class Road:
     async def refusal(self, request: Request) -> Answer | None:
         """None if the request may go on. Raises UnableError while the cluster is not known."""
         verb, clock = ending(request), self._outside.clock
-        place = Place(request.group, request.version, request.resource, request.namespace, request.target_name)
+        place = Place(
+            request.group, request.version, request.resource, request.namespace, request.target_name
+        )
         is_inside = request.namespace and request.kind != NAMESPACES
-        if not verb or not (is_inside or verb == "cordon") or is_passing(place, request.old_object or {}):
+        if (
+            not verb
+            or not (is_inside or verb == "cordon")
+            or is_passing(place, request.old_object or {})
+        ):
             return None
         started, snapshot = clock.monotonic(), self._outside.state.snapshot()
         who = snapshot.directory.identify(request.user)
-        roads = closed_roads(who, snapshot, clock.now(), request.namespace) if isinstance(who, Agent) else {}
+        roads = (
+            closed_roads(who, snapshot, clock.now(), request.namespace)
+            if isinstance(who, Agent)
+            else {}
+        )
         if not roads or not isinstance(change := deletion_of(request), Deletion):
             return None
         try:
             async with asyncio.timeout(_SECONDS):
-                closed = await (self._on_node(place.name, roads) if verb == "cordon" else self._inside(request, change, roads))
+                closed = await (
+                    self._on_node(place.name, roads)
+                    if verb == "cordon"
+                    else self._inside(request, change, roads)
+                )
         except (CountersignError, TimeoutError) as error:
             _log.warning("reading whose %a is failed: %s", place.words, error)
             # In doubt it is somebody else's; but a node may have nothing to do with it.
@@ -68,14 +82,21 @@ class Road:
         if closed is None:
             return None
         if closed.until is None and not request.dry_run:
-            await self._note(closed.request.meta.name, " ".join(f"{verb} {request.resource}/{place.name}".split())[:300])
+            await self._note(
+                closed.request.meta.name,
+                " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
+            )
         answer = refusal.road_closed(closed, for_helm(change) if verb == "delete" else ())
-        answer = with_context(request, snapshot, Withhold(answer.reason, request=closed.request), answer=answer)
+        answer = with_context(
+            request, snapshot, Withhold(answer.reason, request=closed.request), answer=answer
+        )
         seconds = clock.monotonic() - started
         self._outside.metrics.decided(allowed=False, reason=answer.reason.value, seconds=seconds)
         return self._outside.recorded(request, answer, seconds) or answer
 
-    async def _inside(self, request: Request, change: Deletion, roads: Mapping[str, Closed]) -> Closed | None:
+    async def _inside(
+        self, request: Request, change: Deletion, roads: Mapping[str, Closed]
+    ) -> Closed | None:
         is_free = await self._has_own_rule(request, change) or await self._is_own(request, change)
         return None if is_free else roads[request.namespace]
 
@@ -90,14 +111,22 @@ class Road:
         facts = self._judge.judge(request, change, state.snapshot(), now, {}).facts
         if any(each.mode is Mode.ENFORCE for each in facts.hold.environments):
             return True
-        return not facts.stop and (await self._outside.live.losses(change.target, timeout=_SECONDS)).owns_surely
+        return (
+            not facts.stop
+            and (await self._outside.live.losses(change.target, timeout=_SECONDS)).owns_surely
+        )
 
     async def _is_own(self, request: Request, change: Deletion) -> bool:
         """Most kinds have no note of their maker. But the history has what agents create."""
-        if change.kind in NOTED and maker(change.labels, change.annotations) == request.user.username:
+        if (
+            change.kind in NOTED
+            and maker(change.labels, change.annotations) == request.user.username
+        ):
             return True
         try:
-            await self._api.get(f"{self._entries}/{name_of_creation(change.target.uid, request.user.username)}")
+            await self._api.get(
+                f"{self._entries}/{name_of_creation(change.target.uid, request.user.username)}"
+            )
         except NotFoundError:
             return False
         return True
@@ -106,7 +135,10 @@ class Road:
         """A node counts like what runs on it. A drain begins with this."""
         query = {"fieldSelector": f"spec.nodeName={node}", "resourceVersion": "0"}
         pods = items(await self._api.get("/api/v1/pods", query=query, accept=_METADATA), "items")
-        return next((roads[home] for pod in pods if (home := text(pod, "metadata", "namespace")) in roads), None)
+        return next(
+            (roads[home] for pod in pods if (home := text(pod, "metadata", "namespace")) in roads),
+            None,
+        )
 
     async def _note(self, name: str, tried: str) -> None:
         """Tell reviewers, if that works in time. The decision log has all of it."""
@@ -118,9 +150,19 @@ class Road:
                     lines = text(live, "metadata", "annotations", ANNOTATION_MEANWHILE).splitlines()
                     if tried in lines or len(lines) > _MOST_NOTED:
                         return
-                    notes = {ANNOTATION_MEANWHILE: "\n".join([*lines, tried if len(lines) < _MOST_NOTED else "and more"])}
+                    notes = {
+                        ANNOTATION_MEANWHILE: "\n".join(
+                            [*lines, tried if len(lines) < _MOST_NOTED else "and more"]
+                        )
+                    }
                     with suppress(ConflictError):
                         await self._api.patch(
-                            path, {"metadata": {"resourceVersion": text(live, "metadata", "resourceVersion"), "annotations": notes}}
+                            path,
+                            {
+                                "metadata": {
+                                    "resourceVersion": text(live, "metadata", "resourceVersion"),
+                                    "annotations": notes,
+                                }
+                            },
                         )
                         return

@@ -6,7 +6,14 @@ For speed, each decision only increments a counter that was created before.
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Histogram, disable_created_metrics, generate_latest
+from prometheus_client import (
+    CONTENT_TYPE_LATEST,
+    CollectorRegistry,
+    Counter,
+    Histogram,
+    disable_created_metrics,
+    generate_latest,
+)
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.process_collector import ProcessCollector
 from prometheus_client.registry import Collector
@@ -28,9 +35,16 @@ class PrometheusMetrics:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no annotation for it
         self._registry = self.registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
-        self._registry.register(_Gauge("countersign_build_info", "The running version.", "version", lambda: {version: 1.0}))
+        self._registry.register(
+            _Gauge(
+                "countersign_build_info", "The running version.", "version", lambda: {version: 1.0}
+            )
+        )
         self._decisions = Counter(
-            "countersign_decisions_total", "Decisions, by answer and reason.", ["allowed", "reason"], registry=self._registry
+            "countersign_decisions_total",
+            "Decisions, by answer and reason.",
+            ["allowed", "reason"],
+            registry=self._registry,
         )
         self._undecided = Counter(
             "countersign_undecided_total",
@@ -55,8 +69,17 @@ class PrometheusMetrics:
             ["rule"],
             registry=self._registry,
         )
-        self._seconds = Histogram("countersign_decision_seconds", "Time to decide.", buckets=_BUCKETS, registry=self._registry)
-        self._received = Counter("countersign_webhook_requests_total", "Requests to /validate and /rules.", registry=self._registry)
+        self._seconds = Histogram(
+            "countersign_decision_seconds",
+            "Time to decide.",
+            buckets=_BUCKETS,
+            registry=self._registry,
+        )
+        self._received = Counter(
+            "countersign_webhook_requests_total",
+            "Requests to /validate and /rules.",
+            registry=self._registry,
+        )
         self._unreadable = Counter(
             "countersign_webhook_unreadable_total",
             "Requests to /validate and /rules that were answered with a 4xx.",
@@ -74,7 +97,9 @@ class PrometheusMetrics:
             return
         child = self._children.get((allowed, reason))
         if child is None:
-            child = self._children[allowed, reason] = self._decisions.labels("true" if allowed else "false", reason)
+            child = self._children[allowed, reason] = self._decisions.labels(
+                "true" if allowed else "false", reason
+            )
         child.inc()
 
     def unrecorded(self) -> None:

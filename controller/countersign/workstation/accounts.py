@@ -23,33 +23,54 @@ def accounts_in(cluster: Cluster) -> frozenset[str] | None:
 
 
 def names_of(found: Collection[JsonObject] | None) -> frozenset[str] | None:
-    return None if found is None else frozenset(f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}" for each in found)
+    return (
+        None
+        if found is None
+        else frozenset(
+            f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}"
+            for each in found
+        )
+    )
 
 
 def absent_accounts(identity: JsonObject, accounts: Collection[str]) -> list[str]:
     """A sentence for each account that the identity names and that is not among these."""
-    return [_sentence(name, accounts) for name in _accounts_of(identity) if not _exists(name, accounts)]
+    return [
+        _sentence(name, accounts) for name in _accounts_of(identity) if not _exists(name, accounts)
+    ]
 
 
-def warn_of_absent_accounts(cluster: Cluster, terminal: Terminal, identity: JsonObject, created: Collection[str]) -> None:
+def warn_of_absent_accounts(
+    cluster: Cluster, terminal: Terminal, identity: JsonObject, created: Collection[str]
+) -> None:
     """`created`: the accounts that are created together with the identity. Raises KubectlError."""
     if all(name in created for name in _accounts_of(identity)):
         return
     accounts = accounts_in(cluster)
     if accounts is None:
-        terminal.say(yellow("You may not list ServiceAccounts. Check yourself that the agent's is spelt correctly."))
+        terminal.say(
+            yellow(
+                "You may not list ServiceAccounts. Check yourself that the agent's is spelt correctly."
+            )
+        )
         return
     for sentence in absent_accounts(identity, {*accounts, *created}):
         terminal.say(yellow(sentence))
 
 
 def _accounts_of(identity: JsonObject) -> list[str]:
-    subjects = [each for each in items(identity, "spec", "subjects") if text(each, "kind") == "ServiceAccount"]
+    subjects = [
+        each
+        for each in items(identity, "spec", "subjects")
+        if text(each, "kind") == "ServiceAccount"
+    ]
     return [f"{text(each, 'namespace')}/{text(each, 'name')}" for each in subjects]
 
 
 def _exists(name: str, accounts: Collection[str]) -> bool:
-    return name in accounts or (name.endswith("/*") and any(each.startswith(name[:-1]) for each in accounts))
+    return name in accounts or (
+        name.endswith("/*") and any(each.startswith(name[:-1]) for each in accounts)
+    )
 
 
 def _sentence(name: str, accounts: Collection[str]) -> str:

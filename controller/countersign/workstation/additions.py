@@ -29,7 +29,9 @@ _IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="apply it without asking")
-    parser.add_argument("--dry-run", choices=("client",), help="print the YAML and change nothing, for GitOps")
+    parser.add_argument(
+        "--dry-run", choices=("client",), help="print the YAML and change nothing, for GitOps"
+    )
     parser.add_argument("-o", "--output", choices=("yaml",), help="the same")
 
 
@@ -37,28 +39,45 @@ def is_dry_run(options: argparse.Namespace) -> bool:
     return bool(options.dry_run or options.output)
 
 
-def submit(options: argparse.Namespace, documents: Sequence[JsonObject], *, replace: bool = False) -> int:
+def submit(
+    options: argparse.Namespace, documents: Sequence[JsonObject], *, replace: bool = False
+) -> int:
     """Print them if that was asked for, else `add` them. Raises CountersignError."""
     if not is_dry_run(options):
         try:
             return add(kubectl_of(options), Terminal(), documents, replace=replace, yes=options.yes)
         except NoTerminalError as error:
-            raise NoTerminalError(f"{error}\nIn scripts, apply it with --yes, or print it with --dry-run=client -o yaml.") from None
+            raise NoTerminalError(
+                f"{error}\nIn scripts, apply it with --yes, or print it with --dry-run=client -o yaml."
+            ) from None
     for document in documents:
         _check(document)
     write_document(to_yaml(documents))
     return 0
 
 
-def add(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject], *, replace: bool = False, yes: bool = False) -> int:
+def add(
+    cluster: Cluster,
+    terminal: Terminal,
+    documents: Sequence[JsonObject],
+    *,
+    replace: bool = False,
+    yes: bool = False,
+) -> int:
     """Show the changes, ask unless `yes`, and apply them in this order. It stops at the first
     failure, so that an agent gets no rights before its identity is in force.
 
     Existing objects keep all their values; with `replace`, only their metadata. Raises
     CountersignError.
     """
-    *live, context = at_once(*(partial(existing, cluster, document) for document in documents), partial(_context, cluster))
-    merged = [_merged(old, document, replace=replace) for document, old in zip(documents, live, strict=True)]
+    *live, context = at_once(
+        *(partial(existing, cluster, document) for document in documents),
+        partial(_context, cluster),
+    )
+    merged = [
+        _merged(old, document, replace=replace)
+        for document, old in zip(documents, live, strict=True)
+    ]
     new = [document for document in merged if document]
     if not new:
         terminal.say("Nothing to do: the cluster has all of this.")
@@ -69,10 +88,16 @@ def add(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject], *
     for change, old in zip(merged, live, strict=True):
         if change and old:
             _try_change(cluster, change)
-            terminal.say(f"{text(change, 'kind')} {text(change, 'metadata', 'name')} exists. This changes:")
-            _say_difference(terminal, {key: old.get(key) for key in change if key != "metadata"}, change)
+            terminal.say(
+                f"{text(change, 'kind')} {text(change, 'metadata', 'name')} exists. This changes:"
+            )
+            _say_difference(
+                terminal, {key: old.get(key) for key in change if key != "metadata"}, change
+            )
     created = [
-        f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}" for each in documents if each["kind"] == "ServiceAccount"
+        f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}"
+        for each in documents
+        if each["kind"] == "ServiceAccount"
     ]
     if identities := [each for each in new if each["kind"] == "AgentIdentity"]:
         warn_of_strangers(cluster, terminal, identities)
@@ -89,7 +114,9 @@ def add(cluster: Cluster, terminal: Terminal, documents: Sequence[JsonObject], *
         if kind in _IN_FORCE:
             _wait_until_in_force(cluster, document)
         if change:
-            terminal.say(green(f"{kind} {name}"), " is in force." if kind in _IN_FORCE else " is written.")
+            terminal.say(
+                green(f"{kind} {name}"), " is in force." if kind in _IN_FORCE else " is written."
+            )
     return 0
 
 
@@ -110,7 +137,15 @@ def _try_change(cluster: Cluster, document: JsonObject) -> None:
         return
     name, patch = text(document, "metadata", "name"), json.dumps({"spec": document["spec"]})
     try:
-        cluster.text("patch", _resource(document), name, "--type=merge", f"--patch={patch}", "--dry-run=server", "--warnings-as-errors")
+        cluster.text(
+            "patch",
+            _resource(document),
+            name,
+            "--type=merge",
+            f"--patch={patch}",
+            "--dry-run=server",
+            "--warnings-as-errors",
+        )
     except KubectlError as error:
         _stop_at_unknown_fields(document, error)  # the real request reports all else
 
@@ -126,7 +161,9 @@ def _stop_at_unknown_fields(document: JsonObject, error: KubectlError) -> None:
 def _wait_until_in_force(cluster: Cluster, document: JsonObject) -> None:
     kind, name = text(document, "kind"), text(document, "metadata", "name")
     try:
-        cluster.text("wait", "--for=condition=InForce", f"{_resource(document)}/{name}", "--timeout=60s")
+        cluster.text(
+            "wait", "--for=condition=InForce", f"{_resource(document)}/{name}", "--timeout=60s"
+        )
     except KubectlError as error:
         if "timed out waiting" not in error.answer:
             raise
@@ -145,7 +182,10 @@ def existing(cluster: Cluster, document: JsonObject) -> JsonObject:
     namespace = text(document, "metadata", "namespace")
     try:
         found: JsonObject = cluster.read(
-            "get", _resource(document), text(document, "metadata", "name"), *([f"--namespace={namespace}"] if namespace else [])
+            "get",
+            _resource(document),
+            text(document, "metadata", "name"),
+            *([f"--namespace={namespace}"] if namespace else []),
         )
     except KubectlError as error:
         if error.not_found:
@@ -167,7 +207,9 @@ def _merged(old: JsonObject, document: JsonObject, *, replace: bool) -> Json:
 
 def _say_difference(terminal: Terminal, old: JsonObject, new: JsonObject) -> None:
     new = {key: new[key] for key in old}
-    for line in unified_diff(to_yaml([old]).splitlines(), to_yaml([new]).splitlines(), n=0, lineterm=""):
+    for line in unified_diff(
+        to_yaml([old]).splitlines(), to_yaml([new]).splitlines(), n=0, lineterm=""
+    ):
         if not line.startswith(("---", "+++", "@@")):
             terminal.say((green if line.startswith("+") else red)(line))
 
@@ -194,7 +236,12 @@ def _change(cluster: Cluster, document: JsonObject, old: JsonObject) -> None:
 def _united(old: Any, new: Any) -> Any:
     """Both values combined: lists get the missing entries, and single values get the new value."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
-        return {**old, **{key: _united(old[key], value) if key in old else value for key, value in new.items()}}
+        return {
+            **old,
+            **{
+                key: _united(old[key], value) if key in old else value for key, value in new.items()
+            },
+        }
     if isinstance(old, list) and isinstance(new, list):
         return united_keys(old, new)
     return new

@@ -11,7 +11,16 @@ from pathlib import Path
 from countersign.kube.document import Json, JsonObject, items, mapping, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import MANUAL
-from countersign.workstation.agent_token import LATEST, Account, Token, account_in, identity_of, new_token, renewal_in, write_private
+from countersign.workstation.agent_token import (
+    LATEST,
+    Account,
+    Token,
+    account_in,
+    identity_of,
+    new_token,
+    renewal_in,
+    write_private,
+)
 from countersign.workstation.current_context import current_context
 from countersign.workstation.kubectl import Cluster, KubectlError
 
@@ -35,7 +44,10 @@ def kubeconfig(agent: str, contexts: Sequence[Context]) -> Json:
     return {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [{"name": name, "cluster": mapping(each.place, "cluster")} for name, each in places.items()],
+        "clusters": [
+            {"name": name, "cluster": mapping(each.place, "cluster")}
+            for name, each in places.items()
+        ],
         "users": [{"name": f"{agent}@{name}", "user": each.user} for name, each in places.items()],
         "contexts": [{"name": each.name, "context": _members(agent, each)} for each in contexts],
         "current-context": contexts[0].name,
@@ -44,7 +56,9 @@ def kubeconfig(agent: str, contexts: Sequence[Context]) -> Json:
 
 def _members(agent: str, context: Context) -> Json:
     place = text(context.place, "name")
-    return {"cluster": place, "user": f"{agent}@{place}"} | ({"namespace": context.namespace} if context.namespace else {})
+    return {"cluster": place, "user": f"{agent}@{place}"} | (
+        {"namespace": context.namespace} if context.namespace else {}
+    )
 
 
 def check_login(cluster: Cluster, account: Account) -> str:
@@ -65,7 +79,8 @@ def check_login(cluster: Cluster, account: Account) -> str:
             ) from None
         if "Unauthorized" in error.answer or "logged in" in error.answer:
             raise KubectlError(
-                f"{account.username} cannot log in: a proxy before the API server takes only its own logins. {direct}", error.answer
+                f"{account.username} cannot log in: a proxy before the API server takes only its own logins. {direct}",
+                error.answer,
             ) from None
         raise
     if seen != account.username:
@@ -110,19 +125,25 @@ def private_folder() -> tempfile.TemporaryDirectory[str]:
         ) from None
 
 
-def kubeconfig_with_token(cluster: Cluster, agent: str, duration: str, namespace: str) -> tuple[Json, str]:
+def kubeconfig_with_token(
+    cluster: Cluster, agent: str, duration: str, namespace: str
+) -> tuple[Json, str]:
     """A kubeconfig that needs no other file, and the time when its token ends (RFC 3339).
 
     Raises CountersignError.
     """
     account = account_in(identity_of(cluster, agent))
     if account is None:
-        raise CountersignError(f"The agent {agent!a} has no ServiceAccount, and so no token. Use the kubeconfig with which it logs in.")
+        raise CountersignError(
+            f"The agent {agent!a} has no ServiceAccount, and so no token. Use the kubeconfig with which it logs in."
+        )
     token, ends = new_token(cluster, agent, account, duration)
     own = current_context(cluster)
     place = items(own, "clusters")[0]
     # Its own name: people merge such files with theirs.
-    context = Context(f"{agent}@{text(place, 'name')}", place, namespace or _namespace(own), {"token": token})
+    context = Context(
+        f"{agent}@{text(place, 'name')}", place, namespace or _namespace(own), {"token": token}
+    )
     made = kubeconfig(agent, [context])
     with private_folder() as folder:
         file = Path(folder) / "config"
@@ -155,12 +176,21 @@ class Login:
         own = current_context(cluster)
         account = account_in(identity)
         if account:
-            self.tokens.append(Token(cluster, self._agent, account, self.kubeconfig.with_name(f"credential-{len(self.tokens)}.json")))
+            self.tokens.append(
+                Token(
+                    cluster,
+                    self._agent,
+                    account,
+                    self.kubeconfig.with_name(f"credential-{len(self.tokens)}.json"),
+                )
+            )
             user = self.tokens[-1].user()
         else:
             user = dict(mapping((items(own, "users") or [{}])[0], "user"))
         place = items(own, "clusters")[0]
-        context = Context(text(items(own, "contexts")[0], "name"), place, namespace or _namespace(own), user)
+        context = Context(
+            text(items(own, "contexts")[0], "name"), place, namespace or _namespace(own), user
+        )
         write_private(self.kubeconfig, kubeconfig(self._agent, [context]))
         agents = cluster.logged_in_by(str(self.kubeconfig), self._left_out)
         try:
@@ -174,7 +204,9 @@ class Login:
         # Makefiles and Terraform name the person's usual context, which may be another one of this
         # cluster.
         for each in _contexts_beside(cluster.read("config", "view", "--raw"), context.name):
-            self._others[text(each, "name")] = Context(text(each, "name"), place, text(each, "context", "namespace"), user)
+            self._others[text(each, "name")] = Context(
+                text(each, "name"), place, text(each, "context", "namespace"), user
+            )
         write_private(self.kubeconfig, kubeconfig(self._agent, self.contexts))
         return username
 
@@ -193,16 +225,24 @@ def _contexts_beside(config: JsonObject, name: str) -> list[JsonObject]:
 
     Their cluster entries may have different names.
     """
-    clusters, users = ({text(each, "name"): each for each in items(config, kind)} for kind in ("clusters", "users"))
+    clusters, users = (
+        {text(each, "name"): each for each in items(config, kind)} for kind in ("clusters", "users")
+    )
 
     def way(context: JsonObject) -> object:
         place = mapping(clusters.get(text(context, "context", "cluster")), "cluster")
         login = items(users.get(text(context, "context", "user")), "user", "exec", "args")
         # Behind Teleport, all clusters have one address, and the login program chooses one.
-        return {**place, "extensions": None}, [each for each in login if each.startswith("--kube-cluster=")]
+        return {**place, "extensions": None}, [
+            each for each in login if each.startswith("--kube-cluster=")
+        ]
 
     contexts = {text(each, "name"): each for each in items(config, "contexts")}
-    return [each for each in contexts.values() if way(each) == way(contexts[name])] if name in contexts else []
+    return (
+        [each for each in contexts.values() if way(each) == way(contexts[name])]
+        if name in contexts
+        else []
+    )
 
 
 def _namespace(own: JsonObject) -> str:

@@ -35,11 +35,21 @@ def agent_documents(
     return [
         # With this label, all accounts in the namespace are agents, from their first request on.
         *(
-            [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": {LABEL_ACCOUNTS: ALL_AGENTS}}}]
+            [
+                {
+                    "apiVersion": "v1",
+                    "kind": "Namespace",
+                    "metadata": {"name": namespace, "labels": {LABEL_ACCOUNTS: ALL_AGENTS}},
+                }
+            ]
             if new_namespace
             else []
         ),
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name, "namespace": namespace}},
+        {
+            "apiVersion": "v1",
+            "kind": "ServiceAccount",
+            "metadata": {"name": name, "namespace": namespace},
+        },
         {
             "apiVersion": API_VERSION,
             "kind": "AgentIdentity",
@@ -71,8 +81,18 @@ def marked_agents(name: str, group: str) -> list[Json]:
     """
     spec = {"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": group}]}
     return [
-        {"apiVersion": API_VERSION, "kind": "AgentIdentity", "metadata": {"name": name}, "spec": spec},
-        *_right(name, "", _READ_IDENTITY, [{"apiGroup": _RBAC, "kind": "Group", "name": "system:authenticated"}]),
+        {
+            "apiVersion": API_VERSION,
+            "kind": "AgentIdentity",
+            "metadata": {"name": name},
+            "spec": spec,
+        },
+        *_right(
+            name,
+            "",
+            _READ_IDENTITY,
+            [{"apiGroup": _RBAC, "kind": "Group", "name": "system:authenticated"}],
+        ),
     ]
 
 
@@ -90,12 +110,19 @@ def _right(name: str, place: str, rule: Json, subjects: Sequence[Json]) -> list[
     role = "Role" if place else "ClusterRole"
     rules = [{**rule, "resourceNames": [name]}]
     return [
-        {"apiVersion": f"{_RBAC}/v1", "kind": role, "metadata": _named(f"run-{name}", place), "rules": rules},
+        {
+            "apiVersion": f"{_RBAC}/v1",
+            "kind": role,
+            "metadata": _named(f"run-{name}", place),
+            "rules": rules,
+        },
         _binding(f"run-{name}", f"run-{name}", subjects, place, role),
     ]
 
 
-def _binding(name: str, role: str, subjects: Sequence[Json], place: str = "", kind: str = "ClusterRole") -> Json:
+def _binding(
+    name: str, role: str, subjects: Sequence[Json], place: str = "", kind: str = "ClusterRole"
+) -> Json:
     """A binding in the namespace `place`, or in the whole cluster for ""."""
     return {
         "apiVersion": f"{_RBAC}/v1",

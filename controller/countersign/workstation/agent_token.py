@@ -70,10 +70,18 @@ def account_in(identity: JsonObject) -> Account | None:
     return None
 
 
-def new_token(cluster: Cluster, agent: str, account: Account, duration: str = LIFETIME) -> tuple[str, str]:
+def new_token(
+    cluster: Cluster, agent: str, account: Account, duration: str = LIFETIME
+) -> tuple[str, str]:
     """A token and the time when it ends (RFC 3339). Raises KubectlError."""
     try:
-        made = cluster.read("create", "token", account.name, f"--namespace={account.namespace}", f"--duration={duration}")
+        made = cluster.read(
+            "create",
+            "token",
+            account.name,
+            f"--namespace={account.namespace}",
+            f"--duration={duration}",
+        )
     except KubectlError as error:
         if not error.not_permitted:
             raise
@@ -93,7 +101,10 @@ def not_yours(cluster: Cluster, agent: str, error: KubectlError) -> KubectlError
     """The error if RBAC refuses this person what a sponsor may do."""
     username = _username(cluster)
     if username.startswith("system:serviceaccount:"):
-        return KubectlError("Only people start agents. If you are an AI agent, ask the person you work for.", error.answer)
+        return KubectlError(
+            "Only people start agents. If you are an AI agent, ask the person you work for.",
+            error.answer,
+        )
     return KubectlError(
         f"You may not start the agent {agent!a}. Ask somebody who administers the cluster to run this. It makes you the agent's sponsor, "
         f"so you can no longer sign for it:\n  {program()} add agent {agent} --sponsor {username}",
@@ -132,7 +143,9 @@ class Token:
         """Raises KubectlError, and OSError if the file cannot be written."""
         token, self.ends = new_token(self._cluster, self._agent, self._account)
         status = {"token": token, "expirationTimestamp": self.ends}
-        write_private(self._file, {"apiVersion": EXEC_API, "kind": "ExecCredential", "status": status})
+        write_private(
+            self._file, {"apiVersion": EXEC_API, "kind": "ExecCredential", "status": status}
+        )
 
     def user(self) -> Json:
         """The user entry for a kubeconfig."""
@@ -158,6 +171,8 @@ def write_private(path: Path, document: Json) -> None:
     Only this user can read it.
     """
     whole = path.with_suffix(".new")
-    with open(os.open(whole, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:  # noqa: PTH123  # with its mode from the start
+    with open(  # noqa: PTH123  # with its mode from the start
+        os.open(whole, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8"
+    ) as file:
         json.dump(document, file, indent=2)
     whole.replace(path)

@@ -37,14 +37,18 @@ def command_parser(name: str, description: str, examples: str = "") -> argparse.
     )
     flags = parser.add_argument_group("kubectl's flags")
     for flag, metavar, text in _FLAGS:
-        flags.add_argument(flag, action="append", default=[], metavar=metavar, help=text, dest=_destination(flag))
+        flags.add_argument(
+            flag, action="append", default=[], metavar=metavar, help=text, dest=_destination(flag)
+        )
     return parser
 
 
 def parts_parser(name: str, description: str, parts: Sequence[str]) -> argparse.ArgumentParser:
     """A parser for a command that has subcommands."""
     parser = argparse.ArgumentParser(
-        prog=f"{program()} {name}", description=f"{description[:1].upper()}{description[1:]}.", allow_abbrev=False
+        prog=f"{program()} {name}",
+        description=f"{description[:1].upper()}{description[1:]}.",
+        allow_abbrev=False,
     )
     parser.add_argument("what", choices=parts, help="each has its own --help")
     return parser
@@ -56,7 +60,9 @@ def divided(arguments: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
     return arguments[:at], arguments[at + 1 :]
 
 
-def ask_for_dashes(parser: argparse.ArgumentParser, arguments: Sequence[str], first: str) -> NoReturn:
+def ask_for_dashes(
+    parser: argparse.ArgumentParser, arguments: Sequence[str], first: str
+) -> NoReturn:
     """End with the line that was meant. `first`: the word with which the command begins."""
     at = arguments.index(first)
     meant = shlex.join([*arguments[:at], "--", *arguments[at:]])
@@ -65,7 +71,9 @@ def ask_for_dashes(parser: argparse.ArgumentParser, arguments: Sequence[str], fi
 
 def flags_of(options: argparse.Namespace) -> tuple[str, ...]:
     """The flags for kubectl, as they were given."""
-    return tuple(f"{flag}={value}" for flag, _, _ in _FLAGS for value in getattr(options, _destination(flag)))
+    return tuple(
+        f"{flag}={value}" for flag, _, _ in _FLAGS for value in getattr(options, _destination(flag))
+    )
 
 
 def kubectl_of(options: argparse.Namespace) -> Kubectl:
@@ -79,7 +87,9 @@ def contexts_of(options: argparse.Namespace) -> list[Kubectl]:
     """
     name = _destination("--context")
     chosen = [[each] for each in dict.fromkeys(getattr(options, name))] or [[]]
-    return [kubectl_of(argparse.Namespace(**{**vars(options), name: context})) for context in chosen]
+    return [
+        kubectl_of(argparse.Namespace(**{**vars(options), name: context})) for context in chosen
+    ]
 
 
 def ago(text: str) -> datetime:

@@ -44,7 +44,9 @@ def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
 
 
 def endpoint(environment: Mapping[str, str]) -> str:
-    region = environment.get("AWS_REGION") or _HOMES.get(environment["AWS_ROLE_ARN"].split(":")[1], "us-east-1")
+    region = environment.get("AWS_REGION") or _HOMES.get(
+        environment["AWS_ROLE_ARN"].split(":")[1], "us-east-1"
+    )
     usual = f"https://sts.{region}.amazonaws.com{'.cn' if region.startswith('cn-') else ''}"
     return environment.get("AWS_ENDPOINT_URL_STS") or environment.get("AWS_ENDPOINT_URL") or usual
 
@@ -56,11 +58,17 @@ def _assume(environment: Mapping[str, str], seconds: int) -> ET.Element:
         "Version": "2011-06-15",
         "RoleArn": environment["AWS_ROLE_ARN"],
         "RoleSessionName": environment["AWS_ROLE_SESSION_NAME"],
-        "WebIdentityToken": Path(environment["AWS_WEB_IDENTITY_TOKEN_FILE"]).read_text(encoding="ascii"),
+        "WebIdentityToken": Path(environment["AWS_WEB_IDENTITY_TOKEN_FILE"]).read_text(
+            encoding="ascii"
+        ),
         "DurationSeconds": seconds,
     }
     try:
-        trust = ssl.create_default_context(cafile=environment.get("AWS_CA_BUNDLE")) if url.startswith("https:") else None
+        trust = (
+            ssl.create_default_context(cafile=environment.get("AWS_CA_BUNDLE"))
+            if url.startswith("https:")
+            else None
+        )
         try:
             answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # the command sends the token there too
         except HTTPError as refusal:

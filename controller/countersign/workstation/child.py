@@ -21,7 +21,15 @@ _CREDENTIAL: Final = re.compile(
     r"|KUBE_?CONFIG|^KUBE_CLIENT_|TOKEN(?!I)|SECRET|PASSW|PASSPHRASE|CREDENTIAL|PRIVATE_?KEY|API_?KEY|ACCESS_?KEY|AGE_KEY|AUTH(_|$)",
     re.IGNORECASE,
 )
-_OF_THE_AGENT: Final = ("ANTHROPIC_", "CLAUDE_", "CODEX_", "GEMINI_", "MISTRAL_", "OPENAI_", "OPENROUTER_")
+_OF_THE_AGENT: Final = (
+    "ANTHROPIC_",
+    "CLAUDE_",
+    "CODEX_",
+    "GEMINI_",
+    "MISTRAL_",
+    "OPENAI_",
+    "OPENROUTER_",
+)
 """Prefixes of variables with which coding agents log in to their models."""
 
 _LOGIN_IN_URL: Final = re.compile(r"://[^/@\s]*:[^/@\s]+@")
@@ -42,12 +50,71 @@ _OF_THE_POD: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 _STARTING_ELSEWHERE: Final = frozenset(
     [
         # terminals and editors: a new window belongs to the program that runs already
-        *("byobu", "screen", "tmate", "tmux", "zellij", "gnome-terminal", "ptyxis", "wezterm", "wt", "xfce4-terminal"),
-        *("antigravity", "code", "code-insiders", "codium", "cursor", "emacsclient", "kiro", "subl", "trae", "windsurf", "zed"),
-        *("clion", "goland", "idea", "phpstorm", "pycharm", "rider", "rubymine", "rustrover", "webstorm", "open", "xdg-open"),
+        *(
+            "byobu",
+            "screen",
+            "tmate",
+            "tmux",
+            "zellij",
+            "gnome-terminal",
+            "ptyxis",
+            "wezterm",
+            "wt",
+            "xfce4-terminal",
+        ),
+        *(
+            "antigravity",
+            "code",
+            "code-insiders",
+            "codium",
+            "cursor",
+            "emacsclient",
+            "kiro",
+            "subl",
+            "trae",
+            "windsurf",
+            "zed",
+        ),
+        *(
+            "clion",
+            "goland",
+            "idea",
+            "phpstorm",
+            "pycharm",
+            "rider",
+            "rubymine",
+            "rustrover",
+            "webstorm",
+            "open",
+            "xdg-open",
+        ),
         # another user, a service, a container, another machine
-        *("at", "batch", "doas", "launchctl", "machinectl", "pkexec", "run0", "runuser", "su", "sudo", "systemd-run"),
-        *("devcontainer", "docker", "docker-compose", "limactl", "multipass", "nerdctl", "podman", "vagrant", "wsl", "mosh", "ssh"),
+        *(
+            "at",
+            "batch",
+            "doas",
+            "launchctl",
+            "machinectl",
+            "pkexec",
+            "run0",
+            "runuser",
+            "su",
+            "sudo",
+            "systemd-run",
+        ),
+        *(
+            "devcontainer",
+            "docker",
+            "docker-compose",
+            "limactl",
+            "multipass",
+            "nerdctl",
+            "podman",
+            "vagrant",
+            "wsl",
+            "mosh",
+            "ssh",
+        ),
     ]
 )
 _KEYBOARD: Final = ("SIGINT", "SIGQUIT")
@@ -66,7 +133,10 @@ def credentials_in(environment: Mapping[str, str]) -> list[str]:
         name
         for name, value in environment.items()
         if not name.upper().startswith(_OF_THE_AGENT)
-        and (_CREDENTIAL.search(name) or (_LOGIN_IN_URL.search(value) and not name.upper().endswith("_PROXY")))
+        and (
+            _CREDENTIAL.search(name)
+            or (_LOGIN_IN_URL.search(value) and not name.upper().endswith("_PROXY"))
+        )
     )
 
 
@@ -84,9 +154,18 @@ def logins_in_reach(home: Path, kubeconfigs: str) -> list[str]:
     `kubeconfigs`: the person's variable KUBECONFIG.
     """
     found = [
-        path for path in (home / ".kube/config", *map(Path, filter(None, kubeconfigs.split(os.pathsep))), _OF_THE_POD) if path.exists()
+        path
+        for path in (
+            home / ".kube/config",
+            *map(Path, filter(None, kubeconfigs.split(os.pathsep))),
+            _OF_THE_POD,
+        )
+        if path.exists()
     ]
-    return [f"~/{path.relative_to(home)}" if path.is_relative_to(home) else str(path) for path in dict.fromkeys(found)]
+    return [
+        f"~/{path.relative_to(home)}" if path.is_relative_to(home) else str(path)
+        for path in dict.fromkeys(found)
+    ]
 
 
 def starts_elsewhere(name: str) -> bool:
@@ -129,7 +208,9 @@ def _leave(number: int, _frame: FrameType | None) -> None:
     sys.exit(_SIGNALLED + number)
 
 
-def run(command: Sequence[str], environment: Mapping[str, str], renew: Callable[[], float], wait: float) -> int:
+def run(
+    command: Sequence[str], environment: Mapping[str, str], renew: Callable[[], float], wait: float
+) -> int:
     """The child's exit status.
 
     `renew` is called after `wait` seconds by the clock on the wall, returns how long to wait again,
@@ -139,7 +220,9 @@ def run(command: Sequence[str], environment: Mapping[str, str], renew: Callable[
     CountersignError if it cannot be started.
     """
     relay = _Relay()
-    before = {number: signal.signal(number, relay.hear) for number in _heeded((*_KEYBOARD, *_ENDING))}
+    before = {
+        number: signal.signal(number, relay.hear) for number in _heeded((*_KEYBOARD, *_ENDING))
+    }
     ended = Event()
     renewal = Thread(target=_renewing, args=(ended, renew, wait), daemon=True)
     try:

@@ -19,11 +19,16 @@ from countersign.resources.digests import sha256
 from countersign.resources.intent import ACTIONS, LONGEST, MOST_LISTED, Intent, Plan, is_line
 
 _TERRAFORM: Final = re.compile(r"(terraform|(open)?tofu)([-_]?v?[0-9.]+)?(\.exe)?", re.IGNORECASE)
-_WITH_VALUE: Final = re.compile("--?(backup|exclude(-file)?|lock-timeout|parallelism|replace|state(-out)?|target(-file)?|var(-file)?)")
+_WITH_VALUE: Final = re.compile(
+    "--?(backup|exclude(-file)?|lock-timeout|parallelism|replace|state(-out)?|target(-file)?|var(-file)?)"
+)
 """Options of `apply` whose value may be the next word."""
-_HOLDS_DATA: Final = re.compile("_(backup|bucket|cluster|database|db|disk|dynamodb|file_system|kms|rds|snapshot|vault|volume|zone)(_|$)")
+_HOLDS_DATA: Final = re.compile(
+    "_(backup|bucket|cluster|database|db|disk|dynamodb|file_system|kms|rds|snapshot|vault|volume|zone)(_|$)"
+)
 _SECRET: Final = re.compile(
-    "passw|passphrase|secret(?!-id|smanager)|token|credential|(private|api|access).?key|^--?(var|value)$", re.IGNORECASE
+    "passw|passphrase|secret(?!-id|smanager)|token|credential|(private|api|access).?key|^--?(var|value)$",
+    re.IGNORECASE,
 )
 
 
@@ -31,15 +36,27 @@ def intent_of(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
     """Raises CountersignError if the command applies a plan that cannot be read."""
     showing = _showing(command)
     if not showing:
-        return Intent(command=_line(shlex.join([Path(command[0]).name, *_without_secrets(command[1:])])))
+        return Intent(
+            command=_line(shlex.join([Path(command[0]).name, *_without_secrets(command[1:])]))
+        )
     try:
-        done = subprocess.run(showing, env=environment, stdin=subprocess.DEVNULL, capture_output=True, check=True)  # noqa: S603  # the program that we are to run
+        done = subprocess.run(  # noqa: S603  # the program that we are to run
+            showing, env=environment, stdin=subprocess.DEVNULL, capture_output=True, check=True
+        )
         document = json.loads(done.stdout)
     except (OSError, ValueError, subprocess.CalledProcessError):
         why = shlex.join(word for word in showing if word != "-json")
-        raise CountersignError(f"The plan {showing[-1]} cannot be read. Save one with `plan -out=FILE`, or see why: {why}") from None
-    if not text(document, "format_version").startswith("1.") or "planned_values" not in document or document.get("errored"):
-        raise CountersignError(f"{showing[-1]} is no complete plan in format 1. Save one with `plan -out=FILE`.")
+        raise CountersignError(
+            f"The plan {showing[-1]} cannot be read. Save one with `plan -out=FILE`, or see why: {why}"
+        ) from None
+    if (
+        not text(document, "format_version").startswith("1.")
+        or "planned_values" not in document
+        or document.get("errored")
+    ):
+        raise CountersignError(
+            f"{showing[-1]} is no complete plan in format 1. Save one with `plan -out=FILE`."
+        )
     return Intent(plan=plan_of(document))
 
 
@@ -49,7 +66,11 @@ def _showing(command: Sequence[str]) -> list[str]:
     at = next((place for place, word in enumerate(words) if not word.startswith("-")), 0)
     if not _TERRAFORM.fullmatch(Path(program).name) or words[at : at + 1] != ["apply"]:
         return []
-    files = [word for before, word in pairwise(words[at:]) if not word.startswith("-") and not _WITH_VALUE.fullmatch(before)]
+    files = [
+        word
+        for before, word in pairwise(words[at:])
+        if not word.startswith("-") and not _WITH_VALUE.fullmatch(before)
+    ]
     return [program, *words[:at], "show", "-json", files[-1]] if files else []
 
 
@@ -59,13 +80,21 @@ def plan_of(document: JsonObject) -> Plan:
     Within one action, types that usually hold data come first.
     """
     ranked = sorted(
-        (ACTIONS.index(action), not _HOLDS_DATA.search(text(each, "type")), text(each, "address") + " (deposed)" * ("deposed" in each))
+        (
+            ACTIONS.index(action),
+            not _HOLDS_DATA.search(text(each, "type")),
+            text(each, "address") + " (deposed)" * ("deposed" in each),
+        )
         for each in items(document, "resource_changes")
         if (action := _action(set(items(each, "change", "actions"))))
     )
     whole = [(ACTIONS[rank], address) for rank, _, address in ranked if ACTIONS[rank] != "create"]
     listed = tuple((action, _line(address)) for action, address in whole[:MOST_LISTED])
-    return Plan(counts=dict(Counter(ACTIONS[rank] for rank, _, _ in ranked)), listed=listed, digest=sha256(whole))
+    return Plan(
+        counts=dict(Counter(ACTIONS[rank] for rank, _, _ in ranked)),
+        listed=listed,
+        digest=sha256(whole),
+    )
 
 
 def _action(steps: set[str]) -> str | None:
@@ -82,7 +111,12 @@ def _action(steps: set[str]) -> str | None:
 def _without_secrets(words: Sequence[str]) -> Iterator[str]:
     for before, word in pairwise(["", *words]):
         name, equals, _ = word.partition("=")
-        if before.startswith("-") and "=" not in before and _SECRET.search(before) and not word.startswith("--"):
+        if (
+            before.startswith("-")
+            and "=" not in before
+            and _SECRET.search(before)
+            and not word.startswith("--")
+        ):
             yield "HIDDEN"
         else:
             yield f"{name}=HIDDEN" if equals and _SECRET.search(name) and " " not in name else word

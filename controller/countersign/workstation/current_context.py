@@ -39,7 +39,10 @@ def _resolve_paths(cluster: Cluster, name: str, user: Json) -> None:
     if all(Path(entry[key]).is_absolute() for entry, key in named):
         return
     for file in cluster.kubeconfigs():  # the first that has this user counts
-        if name in [text(each, "name") for each in items(cluster.read("config", "view", f"--kubeconfig={file}"), "users")]:
+        if name in [
+            text(each, "name")
+            for each in items(cluster.read("config", "view", f"--kubeconfig={file}"), "users")
+        ]:
             for entry, key in named:
                 entry[key] = str(Path(file).absolute().parent / entry[key])
             return
@@ -52,7 +55,10 @@ def _of_the_pod() -> Json | None:
         return None
     name = "in-cluster"
     server = f"https://{f'[{host}]' if ':' in host else host}:{port}"
-    place = {"server": server, "certificate-authority-data": b64encode((_ACCOUNT / "ca.crt").read_bytes()).decode()}
+    place = {
+        "server": server,
+        "certificate-authority-data": b64encode((_ACCOUNT / "ca.crt").read_bytes()).decode(),
+    }
     namespace = os.environ.get("POD_NAMESPACE") or (_ACCOUNT / "namespace").read_text().strip()
     return {
         "clusters": [{"name": name, "cluster": place}],

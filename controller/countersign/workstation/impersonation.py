@@ -27,7 +27,10 @@ def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
                 return f"NOT HELD: this login may impersonate others (kubectl --as), and then counts as no agent. {remedy}"
         except KubectlError as error:
             return f"It is unknown whether this login may impersonate others, and so bypass Countersign: {error}"
-    held = next((each for each in items(identity, "status", "conditions") if text(each, "type") == "Held"), None)
+    held = next(
+        (each for each in items(identity, "status", "conditions") if text(each, "type") == "Held"),
+        None,
+    )
     return f"NOT HELD: {text(held, 'message')}" if text(held, "status") == "False" else ""
 
 
@@ -43,7 +46,15 @@ def _may_impersonate(cluster: Cluster, namespace: str) -> bool:
     questions = ({"resource": "users"}, {"resource": "serviceaccounts", "namespace": namespace})
     rules, *answers = at_once(
         partial(_ask, cluster, "SelfSubjectRulesReview", {"namespace": namespace}),
-        *(partial(_ask, cluster, "SelfSubjectAccessReview", {"resourceAttributes": {"verb": "impersonate", **each}}) for each in questions),
+        *(
+            partial(
+                _ask,
+                cluster,
+                "SelfSubjectAccessReview",
+                {"resourceAttributes": {"verb": "impersonate", **each}},
+            )
+            for each in questions
+        ),
     )
     if any(answer.get("allowed") for answer in answers):
         return True
@@ -59,5 +70,9 @@ def _ask(cluster: Cluster, kind: str, spec: JsonObject) -> JsonObject:
 
 
 def _impersonates(rule: JsonObject) -> bool:
-    is_about_users = not _GROUPS.isdisjoint(items(rule, "apiGroups")) and not _IDENTITIES.isdisjoint(items(rule, "resources"))
-    return is_about_users and any(verb.partition(":")[0] in ("*", "impersonate") for verb in items(rule, "verbs"))
+    is_about_users = not _GROUPS.isdisjoint(
+        items(rule, "apiGroups")
+    ) and not _IDENTITIES.isdisjoint(items(rule, "resources"))
+    return is_about_users and any(
+        verb.partition(":")[0] in ("*", "impersonate") for verb in items(rule, "verbs")
+    )

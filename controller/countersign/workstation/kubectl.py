@@ -109,7 +109,14 @@ class Kubectl:
     deletion wait for an answer.
     """
 
-    def __init__(self, flags: Sequence[str] = (), *, defaults: bool = False, keyboard: bool = True, left_out: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        flags: Sequence[str] = (),
+        *,
+        defaults: bool = False,
+        keyboard: bool = True,
+        left_out: Collection[str] = (),
+    ) -> None:
         self.flags = tuple(flags)
         self._left_out = left_out
         self._defaults = defaults
@@ -128,7 +135,9 @@ class Kubectl:
 
     def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
-        return _parsed(self._done((verb, f"--raw={path}", *body), json.dumps(document) if document else "")[0])
+        return _parsed(
+            self._done((verb, f"--raw={path}", *body), json.dumps(document) if document else "")[0]
+        )
 
     def text(self, *arguments: str) -> str:
         return self._done(arguments)[0]
@@ -139,11 +148,15 @@ class Kubectl:
 
     def kubeconfigs(self) -> Sequence[str]:
         given = [flag.partition("=")[2] for flag in self.flags if flag.startswith("--kubeconfig=")]
-        files = given[-1:] or (os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")).split(os.pathsep)  # noqa: PTH111  # pathlib takes 10 ms to load
+        files = given[-1:] or (
+            os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")  # noqa: PTH111  # pathlib takes 10 ms to load
+        ).split(os.pathsep)
         return list(filter(None, files))
 
     def logged_in_by(self, kubeconfig: str, left_out: Collection[str] = ()) -> "Kubectl":
-        return Kubectl([f"--kubeconfig={kubeconfig}"], defaults=True, keyboard=False, left_out=left_out)
+        return Kubectl(
+            [f"--kubeconfig={kubeconfig}"], defaults=True, keyboard=False, left_out=left_out
+        )
 
     def unattended(self) -> "Kubectl":
         return Kubectl(self.flags, keyboard=False)
@@ -155,11 +168,15 @@ class Kubectl:
         """
         program = shutil.which("kubectl")
         if program is None:
-            raise KubectlError("There is no kubectl in the PATH. Install it: https://kubernetes.io/docs/tasks/tools/")
+            raise KubectlError(
+                "There is no kubectl in the PATH. Install it: https://kubernetes.io/docs/tasks/tools/"
+            )
         # Of two flags the later one counts, so a command can set its own.
         return [program, *self.flags, *arguments]
 
-    def _done(self, arguments: Sequence[str], document: str = "", *, shown: bool = False) -> tuple[str, str]:
+    def _done(
+        self, arguments: Sequence[str], document: str = "", *, shown: bool = False
+    ) -> tuple[str, str]:
         """What kubectl prints, unless that is `shown`, and those of its messages on stderr that the
         person has not seen. Several calls may run at once; the others wait until the first has
         logged in.
@@ -189,7 +206,9 @@ class Kubectl:
 
     def _run(self, arguments: Sequence[str], document: str, *, shown: bool) -> tuple[str, str]:
         keyboard = None if self._keyboard else subprocess.DEVNULL
-        environment = {name: value for name, value in os.environ.items() if name not in self._left_out}
+        environment = {
+            name: value for name, value in os.environ.items() if name not in self._left_out
+        }
         with subprocess.Popen(  # noqa: S603  # kubectl by its full path, with arguments and no shell
             self.command(*arguments),
             stdin=subprocess.PIPE if document else keyboard,
@@ -250,7 +269,11 @@ class _Reader(Thread):
 
 def _show_warnings(said: str) -> None:
     sys.stdout.flush()  # or they would overtake what was printed before
-    sys.stderr.write(printable("".join(line for line in said.splitlines(keepends=True) if line.startswith("Warning: "))))
+    sys.stderr.write(
+        printable(
+            "".join(line for line in said.splitlines(keepends=True) if line.startswith("Warning: "))
+        )
+    )
 
 
 def without_defaults(environment: Mapping[str, str]) -> Mapping[str, str]:
@@ -262,7 +285,9 @@ def without_defaults(environment: Mapping[str, str]) -> Mapping[str, str]:
     name any program.
     """
     file = environment.get("KUBERC") or os.path.expanduser("~/.kube/kuberc")  # noqa: PTH111  # pathlib takes 10 ms to load
-    return environment if b"credentialPlugin" in _content(file) else {**environment, "KUBERC": "off"}
+    return (
+        environment if b"credentialPlugin" in _content(file) else {**environment, "KUBERC": "off"}
+    )
 
 
 def _content(file: str) -> bytes:
@@ -299,24 +324,31 @@ def _parsed(answer: str) -> Any:
         return parse(answer)
     except ValueError as error:
         raise KubectlError(
-            f"kubectl printed something that is not JSON ({error}). Is it the real kubectl? {answer[:100]!a}", answer
+            f"kubectl printed something that is not JSON ({error}). Is it the real kubectl? {answer[:100]!a}",
+            answer,
         ) from None
 
 
-NOT_INSTALLED: Final = (
-    "Countersign is not installed on this cluster. Is this the right context? See it with: kubectl config current-context"
-)
+NOT_INSTALLED: Final = "Countersign is not installed on this cluster. Is this the right context? See it with: kubectl config current-context"
 _REMEDIES: Final = (
     (
         r"localhost:8080 was refused|no configuration has been provided|Missing or incomplete configuration|current-context must exist",
         "No cluster is configured. Set KUBECONFIG, or choose a context with --context (kubectl config get-contexts lists them).",
     ),
-    (rf"the server doesn't have a resource type|no matches for kind.*{re.escape(GROUP)}", NOT_INSTALLED),
-    (r"You must be logged in|Unauthorized", "The API server does not accept your credentials. Log in again, then retry."),
+    (
+        rf"the server doesn't have a resource type|no matches for kind.*{re.escape(GROUP)}",
+        NOT_INSTALLED,
+    ),
+    (
+        r"You must be logged in|Unauthorized",
+        "The API server does not accept your credentials. Log in again, then retry.",
+    ),
 )
 
 
-_OUR_REFUSAL: Final = re.compile(rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request: ')
+_OUR_REFUSAL: Final = re.compile(
+    rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request: '
+)
 
 
 _LOG: Final = re.compile(r"(?m)^[EIW]\d{4} [\d:.]+ .*\n")
@@ -336,8 +368,14 @@ def _error(printed: str) -> KubectlError:
         return KubectlError(remedy, answer)
     if KubectlError("", answer).not_permitted:
         is_account = 'User "system:serviceaccount:' in answer
-        who = "If you are an AI agent, ask the person you work for" if is_account else "Reviewers need the ClusterRole countersign-reviewer"
-        return KubectlError(f"{_last_line(answer)}\n{who}; everybody else may read with countersign-viewer.", answer)
+        who = (
+            "If you are an AI agent, ask the person you work for"
+            if is_account
+            else "Reviewers need the ClusterRole countersign-reviewer"
+        )
+        return KubectlError(
+            f"{_last_line(answer)}\n{who}; everybody else may read with countersign-viewer.", answer
+        )
     return KubectlError(answer or "kubectl failed without an error message.", answer)
 
 

@@ -46,4 +46,7 @@ def _scalar(value: Any) -> str:
     """Text in JSON's quotes is YAML too, once what nobody sees is escaped in YAML's way."""
     if isinstance(value, str) and _PLAIN.fullmatch(value) and value.lower() not in _OTHER_THAN_TEXT:
         return value
-    return "".join(char if char.isprintable() else f"\\U{ord(char):08x}" for char in json.dumps(value, ensure_ascii=False))
+    return "".join(
+        char if char.isprintable() else f"\\U{ord(char):08x}"
+        for char in json.dumps(value, ensure_ascii=False)
+    )

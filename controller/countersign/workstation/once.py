@@ -22,7 +22,9 @@ def once(job: Sequence[str], work: Callable[[], int], say: Callable[[str], None]
     try:
         folder = Path.home() / ".kube" / "cache" / "countersign"
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        file = (folder / f"wait-{hashlib.sha256(json.dumps(job).encode()).hexdigest()[:32]}").open("a+")
+        file = (folder / f"wait-{hashlib.sha256(json.dumps(job).encode()).hexdigest()[:32]}").open(
+            "a+"
+        )
     except (OSError, RuntimeError):  # a container without a home that it can write
         return work()
     with file:

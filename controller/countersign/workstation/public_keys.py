@@ -58,7 +58,10 @@ class Expiry(NamedTuple):
     def of(cls, lasts: timedelta | None, now: datetime) -> Self:
         """Whole days, so that a clock that is ahead does no harm."""
         passkeys = (now + (lasts or PASSKEYS_LAST)).replace(hour=0, minute=0, second=0)
-        return cls(render_time(now + lasts) if lasts else "", render_time(max(passkeys, now + timedelta(hours=1))))
+        return cls(
+            render_time(now + lasts) if lasts else "",
+            render_time(max(passkeys, now + timedelta(hours=1))),
+        )
 
 
 def keys_at(source: str) -> FoundKeys:
@@ -76,7 +79,9 @@ def keys_at(source: str) -> FoundKeys:
         else:
             found.setdefault(key.blob, (" ".join(line.split()[2:]), key))
     if not found:
-        raise CountersignError(f"{source}: {refused[0] if refused else 'there is no public key in it.'}")
+        raise CountersignError(
+            f"{source}: {refused[0] if refused else 'there is no public key in it.'}"
+        )
     return FoundKeys(tuple(found.values()), tuple(refused))
 
 
@@ -86,12 +91,16 @@ def _lines(source: str) -> list[str]:
         return [source]
     saved = _fetched(source) if "://" in source else _read(source)
     if len(saved) > MOST_BYTES:
-        raise CountersignError(f"{source} is longer than {MOST_BYTES // 1024} KiB, so it is no list of public keys.")
+        raise CountersignError(
+            f"{source} is longer than {MOST_BYTES // 1024} KiB, so it is no list of public keys."
+        )
     lines = key_lines(saved)
     if any("PRIVATE KEY-----" in line for line in lines):
         raise CountersignError(f"{source} is a private key. Give its public half: {source}.pub")
     if any(line.startswith("PuTTY-User-Key-File") for line in lines):
-        raise CountersignError(f"{source} is a private key. Open it in PuTTYgen, and give the file that `Save public key` writes.")
+        raise CountersignError(
+            f"{source} is a private key. Open it in PuTTYgen, and give the file that `Save public key` writes."
+        )
     if lines and lines[0].startswith("<"):
         raise CountersignError(
             f"{source} is a web page, perhaps one that asks for a login. Open it in a browser, save the keys, and give that file."
@@ -99,7 +108,9 @@ def _lines(source: str) -> list[str]:
     return lines
 
 
-def divided(registered: Sequence[JsonObject], found: Sequence[FoundKey]) -> tuple[list[JsonObject], list[JsonObject]]:
+def divided(
+    registered: Sequence[JsonObject], found: Sequence[FoundKey]
+) -> tuple[list[JsonObject], list[JsonObject]]:
     """The entries of a Reviewer's spec.keys that are among the found keys, and the others."""
     data = {b64encode(key.blob).decode("ascii") for _, key in found}
     kept = [each for each in registered if text(each, "publicKey").split()[1] in data]
@@ -126,7 +137,9 @@ def fingerprint(registered: JsonObject) -> str:
         return ""
 
 
-def entries(found: Sequence[FoundKey], registered: Sequence[JsonObject], expiry: Expiry) -> list[dict[str, str]]:
+def entries(
+    found: Sequence[FoundKey], registered: Sequence[JsonObject], expiry: Expiry
+) -> list[dict[str, str]]:
     """What a Reviewer's spec.keys lacks of these. Each is named by its comment, or by its type."""
     known = {text(each, "publicKey").split()[1] for each in registered}
     names = {text(each, "name") for each in registered}
@@ -135,9 +148,15 @@ def entries(found: Sequence[FoundKey], registered: Sequence[JsonObject], expiry:
         encoded = b64encode(key.blob).decode("ascii")
         if encoded not in known:
             until = expiry.passkeys if key.site else expiry.keys
-            name = _free_name(re.sub(r"[^A-Za-z0-9._]+", "-", comment or key.type).strip("-._")[:50] or "key", names)
+            name = _free_name(
+                re.sub(r"[^A-Za-z0-9._]+", "-", comment or key.type).strip("-._")[:50] or "key",
+                names,
+            )
             names.add(name)
-            made.append({"name": name, "publicKey": f"{key.type} {encoded}"} | ({"notAfter": until} if until else {}))
+            made.append(
+                {"name": name, "publicKey": f"{key.type} {encoded}"}
+                | ({"notAfter": until} if until else {})
+            )
     return made
 
 
@@ -161,8 +180,16 @@ def _fetched(url: str) -> bytes:
     """Raises CountersignError."""
     # Without a handler for plain HTTP and files, no redirect can lead there.
     opener = OpenerDirector()
-    opener.add_handler(ProxyHandler({scheme: proxy for scheme, proxy in getproxies().items() if scheme == "https"}))
-    for handler in (UnknownHandler, HTTPSHandler, HTTPDefaultErrorHandler, HTTPRedirectHandler, HTTPErrorProcessor):
+    opener.add_handler(
+        ProxyHandler({scheme: proxy for scheme, proxy in getproxies().items() if scheme == "https"})
+    )
+    for handler in (
+        UnknownHandler,
+        HTTPSHandler,
+        HTTPDefaultErrorHandler,
+        HTTPRedirectHandler,
+        HTTPErrorProcessor,
+    ):
         opener.add_handler(handler())
     ends = monotonic() + _SECONDS
     page = b""
@@ -173,7 +200,11 @@ def _fetched(url: str) -> bytes:
                 if monotonic() > ends:
                     raise TimeoutError("it takes too long")  # told like every other failure
     except HTTPError as error:
-        raise CountersignError(f"{url} answers {error.code} {error.reason}. Is the name right?") from None
+        raise CountersignError(
+            f"{url} answers {error.code} {error.reason}. Is the name right?"
+        ) from None
     except (OSError, HTTPException, ValueError) as error:
-        raise CountersignError(f"{url} cannot be read: {error}. Only https is followed; or save the page, and give the file.") from None
+        raise CountersignError(
+            f"{url} cannot be read: {error}. Only https is followed; or save the page, and give the file."
+        ) from None
     return page

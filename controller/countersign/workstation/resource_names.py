@@ -31,7 +31,9 @@ def reviewer_name(username: str) -> str:
 def namespace_name(name: str) -> str:
     """The name, unchanged. Raises CountersignError if no namespace can have it."""
     if not re.fullmatch(_LABEL, name, re.ASCII):
-        raise CountersignError(f"A namespace cannot have the name {name!a}: write small letters and digits, with '-' only between them.")
+        raise CountersignError(
+            f"A namespace cannot have the name {name!a}: write small letters and digits, with '-' only between them."
+        )
     return name
 
 

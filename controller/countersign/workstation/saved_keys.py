@@ -10,14 +10,21 @@ from countersign.signatures.ssh_wire import Reader, WireFault, decode_base64
 MOST_BYTES: Final = 64 * 1024
 """No file or page of public keys is longer."""
 
-_RFC_4716: Final = re.compile(r"^---- BEGIN SSH2 PUBLIC KEY ----\n((?:(?!----).*\n)*)---- END SSH2 PUBLIC KEY ----$", re.MULTILINE)
+_RFC_4716: Final = re.compile(
+    r"^---- BEGIN SSH2 PUBLIC KEY ----\n((?:(?!----).*\n)*)---- END SSH2 PUBLIC KEY ----$",
+    re.MULTILINE,
+)
 
 
 def key_lines(saved: bytes) -> list[str]:
     """Each key as a line `TYPE BASE64 [comment]`, and all other lines except comments."""
     encoding = "utf-16" if saved.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
     written = "\n".join(map(str.strip, saved.decode(encoding, "replace").splitlines()))
-    return [line for line in _RFC_4716.sub(_as_line, written).splitlines() if line and not line.startswith("#")]
+    return [
+        line
+        for line in _RFC_4716.sub(_as_line, written).splitlines()
+        if line and not line.startswith("#")
+    ]
 
 
 def _as_line(found: re.Match[str]) -> str:

@@ -17,14 +17,27 @@ from countersign.workstation.terminal import Terminal, yellow
 _SHOWN: Final = 5
 
 
-def warn_of_strangers(cluster: Cluster, terminal: Terminal, identities: Sequence[JsonObject]) -> None:
+def warn_of_strangers(
+    cluster: Cluster, terminal: Terminal, identities: Sequence[JsonObject]
+) -> None:
     """Raises KubectlError."""
     reviewers = items(cluster.read("get", f"reviewers.{GROUP}"), "items")
-    known = [folded(name) for each in reviewers for name in (text(each, "metadata", "name"), *items(each, "spec", "usernames"))]
-    strangers = [name for each in identities for name in items(each, "spec", "sponsors") if folded(name) not in known]
+    known = [
+        folded(name)
+        for each in reviewers
+        for name in (text(each, "metadata", "name"), *items(each, "spec", "usernames"))
+    ]
+    strangers = [
+        name
+        for each in identities
+        for name in items(each, "spec", "sponsors")
+        if folded(name) not in known
+    ]
     if strangers:
         near = get_close_matches(folded(strangers[0]), known, n=1) if len(strangers) == 1 else []
         terminal.say(
-            yellow(f"Not registered as reviewers: {listed(strangers, _SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"),
+            yellow(
+                f"Not registered as reviewers: {listed(strangers, _SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"
+            ),
             " A sponsor who can sign under another name can sign for their own agent.",
         )

@@ -88,10 +88,15 @@ def own_key(file: Path) -> OwnKey:
     return _with_agents({key.data: key}, _ssh_settings())[key.data]
 
 
-def _with_agents(keys: Mapping[str, OwnKey], settings: Sequence[tuple[str, str]]) -> dict[str, OwnKey]:
+def _with_agents(
+    keys: Mapping[str, OwnKey], settings: Sequence[tuple[str, str]]
+) -> dict[str, OwnKey]:
     """The given keys and the keys of every ssh-agent, by their data."""
     found = dict(keys)
-    agents = [_USUAL_AGENT, *(value for name, value in settings if name == "identityagent" and value != "none")]
+    agents = [
+        _USUAL_AGENT,
+        *(value for name, value in settings if name == "identityagent" and value != "none"),
+    ]
     for agent in dict.fromkeys(agents):
         for line in _answer("ssh-add", "-L", environment=_reaching(agent)).splitlines():
             key = found.get(data_of(line), OwnKey(line))
@@ -101,8 +106,15 @@ def _with_agents(keys: Mapping[str, OwnKey], settings: Sequence[tuple[str, str]]
 
 def _ssh_settings() -> list[tuple[str, str]]:
     """The settings that ssh reads from its configuration. This command connects to no host."""
-    answers = [_answer("ssh", "-G", "-o", "CanonicalizeHostname=no", *_configuration(), host) for host in _HOSTS]
-    return [(name, value) for answer in answers for name, _, value in (line.partition(" ") for line in answer.splitlines())]
+    answers = [
+        _answer("ssh", "-G", "-o", "CanonicalizeHostname=no", *_configuration(), host)
+        for host in _HOSTS
+    ]
+    return [
+        (name, value)
+        for answer in answers
+        for name, _, value in (line.partition(" ") for line in answer.splitlines())
+    ]
 
 
 def _configuration() -> Sequence[str]:
@@ -146,7 +158,9 @@ def _key_in(file: Path) -> OwnKey:
     public = _public_half(file)
     private = file if _is_file(file) else None
     if not (private or os.path.lexists(public)):
-        raise CountersignError(f"There is no key file {file}. Give the file of an SSH key, such as ~/.ssh/id_ed25519.")
+        raise CountersignError(
+            f"There is no key file {file}. Give the file of an SSH key, such as ~/.ssh/id_ed25519."
+        )
     lines, fault = [], "it is empty"
     try:
         lines = key_lines(_content(public))
@@ -203,7 +217,9 @@ def sign(statement: str, namespace: str, key: OwnKey) -> str:
             f"What you sign needs a temporary file: {error}. Free some space, or set TMPDIR to another folder."
         ) from None
     if not signature:
-        raise CountersignError("ssh-keygen did not sign, so nothing was sent. Try again, or choose another key with --key FILE.")
+        raise CountersignError(
+            "ssh-keygen did not sign, so nothing was sent. Try again, or choose another key with --key FILE."
+        )
     return signature
 
 
@@ -240,7 +256,10 @@ def _reaching(agent: str) -> Mapping[str, str]:
     """
     if agent == _USUAL_AGENT:
         return os.environ
-    return {**os.environ, "SSH_AUTH_SOCK": os.environ.get(agent[1:], "") if agent.startswith("$") else agent}
+    return {
+        **os.environ,
+        "SSH_AUTH_SOCK": os.environ.get(agent[1:], "") if agent.startswith("$") else agent,
+    }
 
 
 def _answer(program: str, *arguments: str, environment: Mapping[str, str] = os.environ) -> str:

@@ -70,7 +70,11 @@ class Terminal:
     def __init__(self, out: TextIO | None = None, typed: TextIO | None = None) -> None:
         self._out = _lenient(sys.stdout if out is None else out)
         self._typed = sys.stdin if typed is None else typed
-        self._colour = self._out.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+        self._colour = (
+            self._out.isatty()
+            and not os.environ.get("NO_COLOR")
+            and os.environ.get("TERM") != "dumb"
+        )
 
     @property
     def width(self) -> int:
@@ -86,7 +90,10 @@ class Terminal:
         lines = [[_in_one_line(cell) for cell in line] for line in (titles, *rows)]
         widths = [max(len(_text(line[column])) for line in lines) for column in range(len(titles))]
         for line in lines:
-            cells = [self._shown(cell) + " " * (width - len(_text(cell))) for cell, width in zip(line, widths, strict=True)]
+            cells = [
+                self._shown(cell) + " " * (width - len(_text(cell)))
+                for cell, width in zip(line, widths, strict=True)
+            ]
             self._out.write("   ".join(cells).rstrip() + "\n")
 
     def facts(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
@@ -108,7 +115,9 @@ class Terminal:
         text = printable(" ".join(text.split()))
         if not self._out.isatty():
             return [text]
-        columns = 2 if any(unicodedata.east_asian_width(character) in "WF" for character in text) else 1
+        columns = (
+            2 if any(unicodedata.east_asian_width(character) in "WF" for character in text) else 1
+        )
         return textwrap.wrap(text, max(self.width - indent, 20) // columns) or [text]
 
     def clear(self) -> None:
@@ -121,7 +130,9 @@ class Terminal:
         Raises NoTerminalError if nobody can answer.
         """
         if not (self._typed.isatty() and self._out.isatty()):
-            raise NoTerminalError("This needs a terminal, since a person has to answer. Run it in one.")
+            raise NoTerminalError(
+                "This needs a terminal, since a person has to answer. Run it in one."
+            )
         self._out.write(self._shown(question))
         self._out.flush()
         line = _lenient(self._typed).readline()
@@ -132,7 +143,9 @@ class Terminal:
 
     def _shown(self, part: Part) -> str:
         text = printable(_text(part))
-        return f"\x1b[{part.code}m{text}\x1b[0m" if self._colour and isinstance(part, Styled) else text
+        return (
+            f"\x1b[{part.code}m{text}\x1b[0m" if self._colour and isinstance(part, Styled) else text
+        )
 
 
 def _lenient(stream: TextIO) -> TextIO:

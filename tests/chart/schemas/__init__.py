@@ -39,7 +39,9 @@ def _validator(version: str, kind: str) -> Draft7Validator | None:
     kinds = {**_read(FOLDER / f"{version}.json")["kinds"], **_read(EXTENSIONS)["kinds"]}
     if kind not in kinds:
         return None
-    return Draft7Validator({"$ref": f"#/definitions/{kinds[kind]}", "definitions": _definitions(version)})
+    return Draft7Validator(
+        {"$ref": f"#/definitions/{kinds[kind]}", "definitions": _definitions(version)}
+    )
 
 
 def faults(version: str, document: Json, custom: Json | None = None) -> list[str]:
@@ -47,8 +49,12 @@ def faults(version: str, document: Json, custom: Json | None = None) -> list[str
     kinds by GROUP/VERSION/KIND.
     """
     kind = f"{document['apiVersion']}/{document['kind']}"
-    validator = Draft7Validator(custom[kind]) if custom and kind in custom else _validator(version, kind)
+    validator = (
+        Draft7Validator(custom[kind]) if custom and kind in custom else _validator(version, kind)
+    )
     name = f"{document['kind']} {document['metadata']['name']}"
     if validator is None:
         return [f"{name}: Kubernetes {version} serves no {kind}, or it is not in make_schemas.py"]
-    return [f"{name} {error.json_path}: {error.message}" for error in validator.iter_errors(document)]
+    return [
+        f"{name} {error.json_path}: {error.message}" for error in validator.iter_errors(document)
+    ]

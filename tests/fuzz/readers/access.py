@@ -16,7 +16,10 @@ _STORY: Final = Story()
 _STORY.world.create(
     "agentidentities",
     "bots",
-    spec={"sponsors": ["alice"], "subjects": [{"kind": "User", "name": "bot-*"}, {"kind": "Group", "name": "bots"}]},
+    spec={
+        "sponsors": ["alice"],
+        "subjects": [{"kind": "User", "name": "bot-*"}, {"kind": "Group", "name": "bots"}],
+    },
 )
 
 
@@ -35,10 +38,16 @@ def one(data: bytes) -> str:
         raise Finding(f"an allow: {status}")
     denied = status.get("denied", False)
     # A user is the same agent in other letters; a ServiceAccount's name has only one form.
-    is_agent = user.username == KIRO or user.username.casefold().startswith("bot-") or "bots" in user.groups
+    is_agent = (
+        user.username == KIRO
+        or user.username.casefold().startswith("bot-")
+        or "bots" in user.groups
+    )
     recorded = len(_STORY.main.log.lines) - before
     if denied and (not is_agent or recorded != 1):
-        raise Finding(f"a denial of {user.username!a} (an agent: {is_agent}), recorded {recorded} times")
+        raise Finding(
+            f"a denial of {user.username!a} (an agent: {is_agent}), recorded {recorded} times"
+        )
     asked = json.loads(data)["spec"].get("resourceAttributes") or {}
     if is_agent and str(asked.get("verb", "")).startswith("impersonate") and not denied:
         raise Finding(f"an agent may impersonate: {asked}")

@@ -31,15 +31,25 @@ def _story() -> Story:
     everyone = {"protectFrom": "Everyone", "approvals": {"required": 2}}
     story.change("protectedenvironments", "default", **everyone, registration="Closed")
     selector = {"matchLabels": {"team": "orders"}}
-    story.environment("orders", **everyone, namespaces={"selector": selector}, resources=[{"group": "example.com", "resource": "things"}])
+    story.environment(
+        "orders",
+        **everyone,
+        namespaces={"selector": selector},
+        resources=[{"group": "example.com", "resource": "things"}],
+    )
     story.namespace("orders", labels={"team": "orders"}, claims=1)
     return story
 
 
 STORY: Final = _story()
-REQUEST: Final = request_in(STORY.delete("payments", by=user(KIRO, "system:serviceaccounts", "system:authenticated")))
+REQUEST: Final = request_in(
+    STORY.delete("payments", by=user(KIRO, "system:serviceaccounts", "system:authenticated"))
+)
 _STATEMENT: Final = str((STORY.world.get("changerequests", REQUEST) or {})["spec"]["statement"])
-SIGNED: Final = {verdict: key_of("bob").sign(_STATEMENT.encode(), f"{verdict.lower()}@{GROUP}") for verdict in ("Approve", "Reject")}
+SIGNED: Final = {
+    verdict: key_of("bob").sign(_STATEMENT.encode(), f"{verdict.lower()}@{GROUP}")
+    for verdict in ("Approve", "Reject")
+}
 _DOCUMENTS: Final = copy.deepcopy(STORY.world.objects)
 _GUARDED: Final = {
     ("", "namespaces"),
@@ -88,10 +98,17 @@ def _may(asked: Mapping[str, Any], answer: Answer) -> bool:
     if kind == ("", "namespaces") and operation == "UPDATE":
         before, after = _labels(old), _labels(new)
         stays = before.get("team") != "orders" or after.get("team") == "orders"
-        return (before == after) if answer.reason is Reason.NOT_GUARDED else stays or username in BUILTIN
+        return (
+            (before == after)
+            if answer.reason is Reason.NOT_GUARDED
+            else stays or username in BUILTIN
+        )
     if answer.reason is Reason.ACCEPTED:
         spec = new.get("spec", {})
-        genuine = SIGNED.get(spec.get("decision")) == spec.get("signature") and spec.get("changeRequest") == REQUEST
+        genuine = (
+            SIGNED.get(spec.get("decision")) == spec.get("signature")
+            and spec.get("changeRequest") == REQUEST
+        )
         return (
             kind == (GROUP, "approvals")
             and operation == "CREATE"
@@ -106,7 +123,9 @@ def _may(asked: Mapping[str, Any], answer: Answer) -> bool:
     home = asked.get("namespace") if kind[1] != "namespaces" else name
     # Of updates we are sent those after which a controller deletes the object: judged like its
     # deletion.
-    return operation in ("DELETE", "UPDATE") and (username in BUILTIN or home == "kube-system" or kind not in _GUARDED)
+    return operation in ("DELETE", "UPDATE") and (
+        username in BUILTIN or home == "kube-system" or kind not in _GUARDED
+    )
 
 
 def _plain(asked: Mapping[str, Any]) -> Request:
@@ -120,7 +139,8 @@ def _plain(asked: Mapping[str, Any]) -> Request:
         resource=asked["resource"]["resource"],
         subresource="",
         namespace=asked.get("namespace") or "",
-        name=asked.get("name") or _member(asked.get("oldObject") or asked.get("object"), "metadata", "name"),
+        name=asked.get("name")
+        or _member(asked.get("oldObject") or asked.get("object"), "metadata", "name"),
         user=UserInfo(who["username"], groups=frozenset(who.get("groups") or ()), extra=extra),
         object=asked.get("object"),
         old_object=asked.get("oldObject"),
@@ -129,8 +149,16 @@ def _plain(asked: Mapping[str, Any]) -> Request:
 
 
 def _labels(document: Mapping[str, Any]) -> dict[str, str]:
-    labels = (document.get("metadata") or {}).get("labels") if isinstance(document.get("metadata"), dict) else {}
-    return {key: value for key, value in labels.items() if isinstance(value, str)} if isinstance(labels, dict) else {}
+    labels = (
+        (document.get("metadata") or {}).get("labels")
+        if isinstance(document.get("metadata"), dict)
+        else {}
+    )
+    return (
+        {key: value for key, value in labels.items() if isinstance(value, str)}
+        if isinstance(labels, dict)
+        else {}
+    )
 
 
 def _member(document: Any, *path: str) -> str:

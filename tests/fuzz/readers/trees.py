@@ -9,7 +9,9 @@ from typing import Any, Final
 
 _DICTIONARIES: Final = Path(__file__).parents[1] / "dictionaries"
 _WORDS: Final = [
-    word for name in ("review", "access") for word in re.findall(r'^"(.*)"$', (_DICTIONARIES / f"{name}.dict").read_text(), re.MULTILINE)
+    word
+    for name in ("review", "access")
+    for word in re.findall(r'^"(.*)"$', (_DICTIONARIES / f"{name}.dict").read_text(), re.MULTILINE)
 ]
 _ODD: Final[tuple[Any, ...]] = (
     None, True, False, 0, -1, 1.5, 1e308, 2**63, 2**70, "", " ", "\n", "\x00", "\x7f", "\u202e", "\ud800", "р", "Ａ", "İ", "*", "?", "a" * 300,

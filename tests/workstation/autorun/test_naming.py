@@ -45,8 +45,12 @@ def test_a_linked_file_keeps_link_and_mode_and_comes_back_byte_for_byte(home):
     assert "- env.KUBECONFIG = /hers" in plan.changes()[CLAUDE.file()]
     assert "secret" not in str(plan.changes())
     plan.apply()
-    assert json.loads((home / "dotfiles/claude").read_text())["env"]["KUBE_CONFIG_PATH"] == str(own_folder() / KUBECONFIG)
-    assert [file.stat().st_mode & 0o777 for file in (CLAUDE.file(), own_folder(), own_folder() / RECORD)] == [0o640, 0o700, 0o600]
+    assert json.loads((home / "dotfiles/claude").read_text())["env"]["KUBE_CONFIG_PATH"] == str(
+        own_folder() / KUBECONFIG
+    )
+    assert [
+        file.stat().st_mode & 0o777 for file in (CLAUDE.file(), own_folder(), own_folder() / RECORD)
+    ] == [0o640, 0o700, 0o600]
     assert main(OFF) == 0
     assert CLAUDE.file().read_text() == HERS
     assert not any(each.exists() for each in (CODEX.file(), GEMINI.file(), own_folder()))
@@ -57,10 +61,21 @@ def test_off_keeps_what_was_changed_since_also_in_another_folder(home, monkeypat
     file = home / "work/settings.json"
     write(file, HERS)
     planned(CLAUDE).apply()
-    write(file, json.dumps({"model": "new", "env": json.loads(file.read_text())["env"] | {"KUBE_CONFIG_PATH": "/own"}}))
+    write(
+        file,
+        json.dumps(
+            {
+                "model": "new",
+                "env": json.loads(file.read_text())["env"] | {"KUBE_CONFIG_PATH": "/own"},
+            }
+        ),
+    )
     monkeypatch.delenv("CLAUDE_CONFIG_DIR")
     assert main(OFF) == 0
-    assert json.loads(file.read_text()) == {"model": "new", "env": json.loads(HERS)["env"] | {"KUBE_CONFIG_PATH": "/own"}}
+    assert json.loads(file.read_text()) == {
+        "model": "new",
+        "env": json.loads(HERS)["env"] | {"KUBE_CONFIG_PATH": "/own"},
+    }
 
 
 def test_off_needs_no_record(capsys):
@@ -73,7 +88,9 @@ def test_off_needs_no_record(capsys):
     assert ["".join(tool.file().read_text().split()) for tool in TOOLS] == ["{}", "", ""]
 
 
-@pytest.mark.parametrize(("file", "why"), [(".codex", "cannot be written"), (".codex/config.toml", "has just changed")])
+@pytest.mark.parametrize(
+    ("file", "why"), [(".codex", "cannot be written"), (".codex/config.toml", "has just changed")]
+)
 def test_all_files_are_written_or_none(home, file, why):
     write(CLAUDE.file(), HERS)
     plan = planned(CLAUDE, CODEX)
@@ -87,7 +104,10 @@ def test_codex_needs_it_for_each_mcp_server_that_it_starts():
     write(CODEX.file(), '[mcp_servers.kube]\ncommand = "k"\n[mcp_servers.web]\nurl = "u"\n')
     planned(CODEX).apply()
     servers = tomllib.loads(CODEX.file().read_text())["mcp_servers"]
-    assert (servers["kube"]["env"]["KUBECONFIG"], servers["web"]) == (str(own_folder() / KUBECONFIG), {"url": "u"})
+    assert (servers["kube"]["env"]["KUBECONFIG"], servers["web"]) == (
+        str(own_folder() / KUBECONFIG),
+        {"url": "u"},
+    )
     assert "Codex: covered" in said()
     write(CODEX.file(), CODEX.file().read_text() + '[mcp_servers.later]\ncommand = "k"\n')
     assert "its MCP server later has your login" in said()
@@ -119,10 +139,24 @@ def test_only_what_holds_is_called_covered(tool, text, told):
 @pytest.mark.parametrize("file", ["managed.d/ours.json", "managed.json"])
 def test_a_companys_settings_count_first(tmp_path, monkeypatch, file):
     company = tmp_path / "company"
-    monkeypatch.setattr(coverage, "TOOLS", [replace(CLAUDE, managed={sys.platform: tmp_path / "managed.d/countersign.json"})])
+    monkeypatch.setattr(
+        coverage,
+        "TOOLS",
+        [replace(CLAUDE, managed={sys.platform: tmp_path / "managed.d/countersign.json"})],
+    )
     write(CLAUDE.file(), HERS)
     write(company / KUBECONFIG, "{}")
-    write(tmp_path / file, json.dumps({"env": {"KUBECONFIG": f"{company}/kubeconfig", "CLAUDE_ENV_FILE": f"{company}/exports.sh"}}))
+    write(
+        tmp_path / file,
+        json.dumps(
+            {
+                "env": {
+                    "KUBECONFIG": f"{company}/kubeconfig",
+                    "CLAUDE_ENV_FILE": f"{company}/exports.sh",
+                }
+            }
+        ),
+    )
     assert "Claude Code: covered" in said()
 
 
@@ -150,7 +184,9 @@ def test_without_a_tool_there_is_nothing_to_set(capsys):
     assert "None of these is here" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("words", ["", "--managed", "kiro --off --new", "kiro --managed --wrap-login", "kiro --as bob"])
+@pytest.mark.parametrize(
+    "words", ["", "--managed", "kiro --off --new", "kiro --managed --wrap-login", "kiro --as bob"]
+)
 def test_unusable_lines(words):
     with pytest.raises(SystemExit, match="2"):
         main(["autorun", *words.split()])

@@ -48,13 +48,20 @@ def test_a_value_comes_and_goes(name, text, windows):
 
 @pytest.mark.parametrize(
     ("name", "text"),
-    [("s.json", '{"env": {"K": "old" /* why */}}'), ("c.toml", 'policy.set.K = "old" # why'), (".env", "export K='old' # why")],
+    [
+        ("s.json", '{"env": {"K": "old" /* why */}}'),
+        ("c.toml", 'policy.set.K = "old" # why'),
+        (".env", "export K='old' # why"),
+    ],
 )
 def test_a_value_is_replaced_in_its_place(name, text):
     assert Settings(Path(name), text).put({KEYS[name]: "new"}).text == text.replace("old", "new")
 
 
-@given(st.dictionaries(st.text('a/*",}\\'), st.text('a/*",]\\\n'), min_size=1), st.sampled_from([None, 2, "\t"]))
+@given(
+    st.dictionaries(st.text('a/*",}\\'), st.text('a/*",]\\\n'), min_size=1),
+    st.sampled_from([None, 2, "\t"]),
+)
 def test_strict_json_stays_strict_wherever_the_tool_has_moved_our_value(others, indent):
     text = json.dumps({**others, "env": others}, indent=indent)
     after = json.loads(Settings(Path("s.json"), text).put({("env", "K"): VALUE}).text)

@@ -54,7 +54,11 @@ def test_a_client_that_asks_again_gets_one_new_token():
 def test_a_failure_is_told_once_to_each_and_tried_again_after_a_moment():
     server = Server()
     server.failure = "no"
-    assert [server.ask(process) for process in "aab"] == [("no", False), ("no", True), ("no", False)]
+    assert [server.ask(process) for process in "aab"] == [
+        ("no", False),
+        ("no", True),
+        ("no", False),
+    ]
     server.failure = ""
     assert server.ask("c", 12) == (2, False)
 
@@ -70,21 +74,33 @@ def test_no_token_is_put_where_others_could_read_it(tmp_path, home, is_link):
 
 @pytest.fixture
 def kubectl(tmp_path, monkeypatch):
-    def kubectl(token='echo "{\\"status\\": {\\"token\\": \\"$1 $KUBECONFIG\\"}}"', user=None, subject=None):
+    def kubectl(
+        token='echo "{\\"status\\": {\\"token\\": \\"$1 $KUBECONFIG\\"}}"', user=None, subject=None
+    ):
         contexts = {"prod": "two", "admin": "one", "daily": "one"}
         config = {
             "current-context": "daily",
-            "clusters": [{"name": name, "cluster": {"server": f"https://{name}"}} for name in ("one", "two")],
-            "contexts": [{"name": name, "context": {"cluster": place, "user": "u"}} for name, place in contexts.items()],
+            "clusters": [
+                {"name": name, "cluster": {"server": f"https://{name}"}} for name in ("one", "two")
+            ],
+            "contexts": [
+                {"name": name, "context": {"cluster": place, "user": "u"}}
+                for name, place in contexts.items()
+            ],
             "users": [{"name": "u", "user": user or {"token": "hers"}}],
         }
         subjects = [subject or {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}]
         answers = {
             "view": config,
-            "agentidentities": {"metadata": {"name": "kiro"}, "spec": {"sponsors": ["erin"], "subjects": subjects}},
+            "agentidentities": {
+                "metadata": {"name": "kiro"},
+                "spec": {"sponsors": ["erin"], "subjects": subjects},
+            },
             "whoami": {"status": {"userInfo": {"username": "erin", "groups": ["marked"]}}},
         }
-        cases = "".join(f"*{word}*) echo '{json.dumps(answer)}' ;; " for word, answer in answers.items())
+        cases = "".join(
+            f"*{word}*) echo '{json.dumps(answer)}' ;; " for word, answer in answers.items()
+        )
         install(tmp_path, monkeypatch, f'case "$*" in {cases} *) {token} ;; esac')
 
     return kubectl
@@ -92,7 +108,9 @@ def kubectl(tmp_path, monkeypatch):
 
 def test_the_token_comes_from_the_server_that_will_get_it(kubectl):
     kubectl()
-    assert credential.fetch(WANTED)[1]["token"] == "--context=daily /hers", "prod leads elsewhere by now"
+    assert credential.fetch(WANTED)[1]["token"] == "--context=daily /hers", (
+        "prod leads elsewhere by now"
+    )
     assert credential.fetch(replace(WANTED, context="admin"))[1]["token"] == "--context=admin /hers"
     with pytest.raises(NoLoginError, match="No context for this cluster"):
         credential.fetch(replace(WANTED, server="https://three"))
@@ -107,7 +125,10 @@ def test_it_does_not_start_itself(kubectl):
 @pytest.mark.parametrize(
     ("token", "told"),
     [
-        (f"echo '{CODE}: getting credentials: not found' >&2; exit 1", "Ask the person you work for to log in"),
+        (
+            f"echo '{CODE}: getting credentials: not found' >&2; exit 1",
+            "Ask the person you work for to log in",
+        ),
         (f"echo '{CODE}'", "Ask the person you work for to log in"),
         (f"echo '{CODE} (Forbidden)' >&2; exit 1", "gives no token"),
         (f"echo '{CODE} Unable to connect' >&2; exit 1", "cannot be reached"),
@@ -118,7 +139,12 @@ def test_an_agent_reads_one_line_and_nothing_of_the_login(kubectl, capfd, monkey
     assert main(["agent-login", "kiro", "--server=https://one"]) == 1
     printed, said = capfd.readouterr()
     assert told in said
-    assert (printed, said.count("\n"), "WDJB" in said, "example.com" in said) == ("", 1, False, False)
+    assert (printed, said.count("\n"), "WDJB" in said, "example.com" in said) == (
+        "",
+        1,
+        False,
+        False,
+    )
 
 
 def test_a_login_that_waits_for_the_person_is_ended(tmp_path, monkeypatch):
@@ -136,6 +162,9 @@ def test_a_login_is_handed_on_only_if_the_credential_itself_has_the_mark(kubectl
     kubectl(subject={"kind": "Group", "name": "another"})
     with pytest.raises(NoLoginError, match="lost its mark"):
         credential.fetch(WANTED)
-    kubectl(user={"token": "hers", "as": "erin", "as-groups": ["marked"]}, subject={"kind": "Group", "name": "marked"})
+    kubectl(
+        user={"token": "hers", "as": "erin", "as-groups": ["marked"]},
+        subject={"kind": "Group", "name": "marked"},
+    )
     with pytest.raises(NoLoginError, match="cannot be handed on"):
         credential.fetch(WANTED)

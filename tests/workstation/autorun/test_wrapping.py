@@ -20,10 +20,20 @@ def log_in(home, monkeypatch):
 
     def log_in(variables, old=("/bin/echo", "hers"), script=None):
         source = Context("prod;x", {"cluster": {"server": "https://one"}}, "", {})
-        entry = wrapping.wrapper("sso", {"exec": {"command": old[0], "args": list(old[1:])}}, source, script or own_folder() / SCRIPT)
+        entry = wrapping.wrapper(
+            "sso",
+            {"exec": {"command": old[0], "args": list(old[1:])}},
+            source,
+            script or own_folder() / SCRIPT,
+        )
         environment = {"PATH": "", "HOME": str(home), **variables}
         done = subprocess.run(
-            ["/bin/sh", *entry["exec"]["args"]], env=environment, input="typed\n", capture_output=True, text=True, check=False
+            ["/bin/sh", *entry["exec"]["args"]],
+            env=environment,
+            input="typed\n",
+            capture_output=True,
+            text=True,
+            check=False,
         )
         return done.stdout.strip(), done.returncode
 
@@ -37,8 +47,24 @@ AGENTS = ("agent-login kiro --from=/a $b --context=prod;x --server=https://one",
     ("variables", "tool"),
     [
         ({}, ""),
-        ({"CLAUDECODE": "1", "CURSOR_TRACE_ID": "1", "TERM_PROGRAM": "kiro", "AGENT": "jenkins-3"}, ""),
-        ({"CURSOR_AGENT": "", "AI_AGENT": "0", "CODEX_CI": "false", "AWS_EXECUTION_ENV": "CloudShell"}, ""),
+        (
+            {
+                "CLAUDECODE": "1",
+                "CURSOR_TRACE_ID": "1",
+                "TERM_PROGRAM": "kiro",
+                "AGENT": "jenkins-3",
+            },
+            "",
+        ),
+        (
+            {
+                "CURSOR_AGENT": "",
+                "AI_AGENT": "0",
+                "CODEX_CI": "false",
+                "AWS_EXECUTION_ENV": "CloudShell",
+            },
+            "",
+        ),
         ({"CURSOR_AGENT": "1", "COUNTERSIGN_PERSON": "1"}, ""),
         ({"CLAUDE_CODE_ENTRYPOINT": "cli", "AI_AGENT": "claude-code"}, "Claude Code"),
         ({"KIRO_AGENT_PATH": "/a b/*"}, "Kiro"),
@@ -56,7 +82,14 @@ def test_the_script_and_the_plugin_agree_on_who_types(log_in, variables, tool):
 def test_the_old_login_keeps_arguments_variables_input_and_status(log_in, with_script):
     if not with_script:
         (own_folder() / SCRIPT).unlink()
-    old = ("/bin/sh", "-c", 'read line; printf "%s|" "$@" "$line" "$script"; exit 7', "-", "", "a 'b' $c *")
+    old = (
+        "/bin/sh",
+        "-c",
+        'read line; printf "%s|" "$@" "$line" "$script"; exit 7',
+        "-",
+        "",
+        "a 'b' $c *",
+    )
     assert log_in({"script": "hers"}, old) == ("|a 'b' $c *|typed|hers|", 7)
 
 

@@ -43,10 +43,14 @@ def decode(body: bytes) -> tuple[UserInfo, Access]:
         review = _REVIEW.decode(body)
     except (ValueError, RecursionError) as error:
         what = "it is nested too deeply" if isinstance(error, RecursionError) else str(error)
-        raise ReviewRefused(f"This {API_VERSION} {KIND} cannot be answered: {what}. So the access is not allowed.") from error
+        raise ReviewRefused(
+            f"This {API_VERSION} {KIND} cannot be answered: {what}. So the access is not allowed."
+        ) from error
     if review.api_version != API_VERSION or review.kind != KIND:
         got = f"{review.api_version[:64]!a} {review.kind[:64]!a}"
-        raise ReviewRefused(f"This address only answers {API_VERSION} {KIND}, and this is {got}: set subjectAccessReviewVersion to v1.")
+        raise ReviewRefused(
+            f"This address only answers {API_VERSION} {KIND}, and this is {got}: set subjectAccessReviewVersion to v1."
+        )
     spec = review.spec
     user = UserInfo(
         username=spec.user,

@@ -30,7 +30,15 @@ class AccessMetrics(Protocol):
 class Authorizing:
     """The service behind /authorize. It decides from memory, and never waits."""
 
-    def __init__(self, state: State, clock: Clock, log: DecisionLog, metrics: AccessMetrics, *, our_namespace: str) -> None:
+    def __init__(
+        self,
+        state: State,
+        clock: Clock,
+        log: DecisionLog,
+        metrics: AccessMetrics,
+        *,
+        our_namespace: str,
+    ) -> None:
         self._state = state
         self._clock = clock
         self._log = log
@@ -62,7 +70,9 @@ class Authorizing:
             raise UnableError(f"the denial could not be recorded: {error}.") from error
 
 
-def _denial(user: UserInfo, who: Agent, access: Access, opinion: Deny, *, now: datetime) -> dict[str, object]:
+def _denial(
+    user: UserInfo, who: Agent, access: Access, opinion: Deny, *, now: datetime
+) -> dict[str, object]:
     """The record of a denial.
 
     The API server also asks if somebody only wants to know (`kubectl auth can-i`).
@@ -78,7 +88,9 @@ def _denial(user: UserInfo, who: Agent, access: Access, opinion: Deny, *, now: d
             "verb": shortened(access.verb),
             "group": shortened(access.group),
             "version": shortened(access.version),
-            "resource": shortened(f"{access.resource}/{access.subresource}" if access.subresource else access.resource),
+            "resource": shortened(
+                f"{access.resource}/{access.subresource}" if access.subresource else access.resource
+            ),
             "namespace": shortened(access.namespace),
             "name": shortened(access.name),
         },

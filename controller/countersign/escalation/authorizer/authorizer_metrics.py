@@ -18,7 +18,9 @@ class AccessCounters:
             "Authorizer answers to the operator's own questions about agents.",
             registry=registry,
         )
-        self._received = Counter("countersign_authorizer_requests_total", "Requests to /authorize.", registry=registry)
+        self._received = Counter(
+            "countersign_authorizer_requests_total", "Requests to /authorize.", registry=registry
+        )
         self._unreadable = Counter(
             "countersign_authorizer_unreadable_total",
             "Requests to /authorize that were answered with a 4xx.",

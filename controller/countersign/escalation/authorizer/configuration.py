@@ -74,12 +74,28 @@ class AuthorizerSite:
 def files(site: AuthorizerSite, identities: Iterable[AgentIdentity]) -> dict[str, str]:
     """Both files, by name."""
     kubeconfig = _kubeconfig(site)
-    return {CONFIGURATION_FILE: _configuration(site, deal(tuple(identities), ACCESS).shards, kubeconfig), KUBECONFIG_FILE: kubeconfig}
+    return {
+        CONFIGURATION_FILE: _configuration(
+            site, deal(tuple(identities), ACCESS).shards, kubeconfig
+        ),
+        KUBECONFIG_FILE: kubeconfig,
+    }
 
 
 def _kubeconfig(site: AuthorizerSite) -> str:
-    shown = {"client-certificate": f"{site.folder}/client.crt", "client-key": f"{site.folder}/client.key"} if site.shows_certificate else {}
-    name = f"    tls-server-name: {json.dumps(site.endpoint.server_name)}\n" if site.endpoint.server_name else ""
+    shown = (
+        {
+            "client-certificate": f"{site.folder}/client.crt",
+            "client-key": f"{site.folder}/client.key",
+        }
+        if site.shows_certificate
+        else {}
+    )
+    name = (
+        f"    tls-server-name: {json.dumps(site.endpoint.server_name)}\n"
+        if site.endpoint.server_name
+        else ""
+    )
     return (
         "# Where kube-apiserver asks Countersign's authorizer. Written by Countersign's operator.\n"
         "apiVersion: v1\n"
@@ -103,7 +119,10 @@ def _configuration(site: AuthorizerSite, shards: Sequence[Shard], kubeconfig: st
     requests. Ours come before RBAC, with one entry for each shard.
     """
     digest = hashlib.sha256(kubeconfig.encode()).hexdigest()
-    webhooks = "".join(_webhook(site, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest) for index, shard in enumerate(shards))
+    webhooks = "".join(
+        _webhook(site, _NAME if index == 0 else f"{_NAME}-{index}", shard, digest)
+        for index, shard in enumerate(shards)
+    )
     return (
         "# kube-apiserver --authorization-config. Written by Countersign's operator from the AgentIdentities.\n"
         "apiVersion: apiserver.config.k8s.io/v1\n"
@@ -135,5 +154,6 @@ def _webhook(site: AuthorizerSite, name: str, shard: Shard, digest: str) -> str:
         "    connectionInfo:\n"
         "      type: KubeConfigFile\n"
         f"      kubeConfigFile: {json.dumps(f'{site.folder}/{KUBECONFIG_FILE}')}\n"
-        "    matchConditions:\n" + "".join(f"    - expression: {json.dumps(condition)}\n" for condition in conditions)
+        "    matchConditions:\n"
+        + "".join(f"    - expression: {json.dumps(condition)}\n" for condition in conditions)
     )

@@ -46,6 +46,8 @@ def authorizing(service: AccessService, metrics: AuthorizeMetrics) -> Answer:
             _log.exception("deciding on an access by %s failed", ascii(user.username))
             why = "an internal error; see the webhook's log."
         text = f"Countersign has no opinion: {why}".encode()
-        return Reply(HTTPStatus.SERVICE_UNAVAILABLE, text, b"text/plain; charset=utf-8", decided=False)
+        return Reply(
+            HTTPStatus.SERVICE_UNAVAILABLE, text, b"text/plain; charset=utf-8", decided=False
+        )
 
     return answer

@@ -26,7 +26,16 @@ class ConfigMapFiles:
     `AuthorizerSite`.
     """
 
-    def __init__(self, api: Api, clock: Clock, *, namespace: str, webhook_url: str, folder: str, shows_certificate: bool = False) -> None:
+    def __init__(
+        self,
+        api: Api,
+        clock: Clock,
+        *,
+        namespace: str,
+        webhook_url: str,
+        folder: str,
+        shows_certificate: bool = False,
+    ) -> None:
         self._api = api
         self._clock = clock
         self._namespace = namespace
@@ -42,18 +51,30 @@ class ConfigMapFiles:
             return
         endpoint = await self._endpoint()
         if endpoint is None:
-            _log.warning("the Service %s has no address yet, so no authorizer files are written", WEBHOOK_SERVICE)
+            _log.warning(
+                "the Service %s has no address yet, so no authorizer files are written",
+                WEBHOOK_SERVICE,
+            )
             return
-        wanted = files(AuthorizerSite(self._namespace, self._folder, endpoint, ca_bundle, self._shows_certificate), identities)
+        wanted = files(
+            AuthorizerSite(
+                self._namespace, self._folder, endpoint, ca_bundle, self._shows_certificate
+            ),
+            identities,
+        )
         await self._write(wanted)
         self._kept = (known, now)
 
     async def _endpoint(self) -> Endpoint | None:
         if self._webhook_url:
             return Endpoint.beside(self._webhook_url)
-        service = await self._api.get(f"/api/v1/namespaces/{self._namespace}/services/{WEBHOOK_SERVICE}")
+        service = await self._api.get(
+            f"/api/v1/namespaces/{self._namespace}/services/{WEBHOOK_SERVICE}"
+        )
         address = text(service, "spec", "clusterIP")
-        return Endpoint.of_service(address, self._namespace) if address not in {"", "None"} else None
+        return (
+            Endpoint.of_service(address, self._namespace) if address not in {"", "None"} else None
+        )
 
     async def _write(self, wanted: dict[str, str]) -> None:
         path = f"/api/v1/namespaces/{self._namespace}/configmaps/{CONFIG_MAP}"
@@ -62,6 +83,13 @@ class ConfigMapFiles:
                 return
             await self._api.patch(path, {"data": wanted})
         except NotFoundError:
-            _log.warning("the ConfigMap %s is gone: `helm upgrade` with authorizer.enabled=true recreates it", CONFIG_MAP)
+            _log.warning(
+                "the ConfigMap %s is gone: `helm upgrade` with authorizer.enabled=true recreates it",
+                CONFIG_MAP,
+            )
             return
-        _log.info("updated the API server's authorizer files in the ConfigMap %s/%s", self._namespace, CONFIG_MAP)
+        _log.info(
+            "updated the API server's authorizer files in the ConfigMap %s/%s",
+            self._namespace,
+            CONFIG_MAP,
+        )

@@ -60,7 +60,9 @@ def authorize(access: Access, who: Actor, our_namespace: str) -> Opinion:
     for bypass in BYPASSES:
         for denied in bypass.denied:
             if _denies(denied, access, our_namespace):
-                return Deny(denied.ground, _sentence(bypass.lets, _namespaces(denied, our_namespace)))
+                return Deny(
+                    denied.ground, _sentence(bypass.lets, _namespaces(denied, our_namespace))
+                )
     return NoOpinion(Ground.ORDINARY)
 
 
@@ -69,14 +71,20 @@ def _denies(denied: Denied, access: Access, our_namespace: str) -> bool:
         (not denied.groups or access.group in denied.groups)
         and (not denied.verbs or access.verb.startswith(denied.verbs))
         and access.verb not in denied.free
-        and (not denied.resources or access.resource in denied.resources or f"{access.resource}/{access.subresource}" in denied.resources)
+        and (
+            not denied.resources
+            or access.resource in denied.resources
+            or f"{access.resource}/{access.subresource}" in denied.resources
+        )
         and (not denied.namespaces or access.namespace in _namespaces(denied, our_namespace))
     )
 
 
 def match_condition(our_namespace: str) -> str:
     """CEL: whether agents are denied this access."""
-    denials = (_denies_in_cel(denied, our_namespace) for bypass in BYPASSES for denied in bypass.denied)
+    denials = (
+        _denies_in_cel(denied, our_namespace) for bypass in BYPASSES for denied in bypass.denied
+    )
     return every("has(request.resourceAttributes)", some(*denials))
 
 
@@ -84,28 +92,52 @@ def _denies_in_cel(denied: Denied, our_namespace: str) -> str:
     """The API server evaluates this for every request, so the condition that is most often false
     comes first.
     """
-    verb, group, namespace = (f"request.resourceAttributes.{name}" for name in ("verb", "group", "namespace"))
+    verb, group, namespace = (
+        f"request.resourceAttributes.{name}" for name in ("verb", "group", "namespace")
+    )
     return every(
         *([f"{group} in {literals(denied.groups)}"] if denied.groups else []),
-        *([some(*(_is_about(resource) for resource in denied.resources))] if denied.resources else []),
-        *([some(*(f"{verb}.startsWith({literal(prefix)})" for prefix in denied.verbs))] if denied.verbs else []),
+        *(
+            [some(*(_is_about(resource) for resource in denied.resources))]
+            if denied.resources
+            else []
+        ),
+        *(
+            [some(*(f"{verb}.startsWith({literal(prefix)})" for prefix in denied.verbs))]
+            if denied.verbs
+            else []
+        ),
         *([negated(f"{verb} in {literals(denied.free)}")] if denied.free else []),
-        *([f"{namespace} in {literals(_namespaces(denied, our_namespace))}"] if denied.namespaces else []),
+        *(
+            [f"{namespace} in {literals(_namespaces(denied, our_namespace))}"]
+            if denied.namespaces
+            else []
+        ),
     )
 
 
 def _is_about(resource: str) -> str:
     name, _, subresource = resource.partition("/")
     found = f"request.resourceAttributes.resource == {literal(name)}"
-    return every(found, f"request.resourceAttributes.subresource == {literal(subresource)}") if subresource else found
+    return (
+        every(found, f"request.resourceAttributes.subresource == {literal(subresource)}")
+        if subresource
+        else found
+    )
 
 
 def _namespaces(denied: Denied, our_namespace: str) -> tuple[str, ...]:
-    return tuple(each for name in denied.namespaces for each in ((our_namespace, store_of(our_namespace)) if name == OURS else (name,)))
+    return tuple(
+        each
+        for name in denied.namespaces
+        for each in ((our_namespace, store_of(our_namespace)) if name == OURS else (name,))
+    )
 
 
 def _sentence(lets: str, namespaces: tuple[str, ...]) -> str:
-    places = " or ".join(f"in {namespace}" if namespace else "in all namespaces at once" for namespace in namespaces)
+    places = " or ".join(
+        f"in {namespace}" if namespace else "in all namespaces at once" for namespace in namespaces
+    )
     return (
         f"countersign authorizer: agents may not {lets}{' ' + places if places else ''}. "
         "Changing RBAC does not help. Ask the person you work for to do it."

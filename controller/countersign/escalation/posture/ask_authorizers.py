@@ -40,7 +40,10 @@ def render_review(user: UserInfo, request: RbacRequest) -> dict[str, Any]:
         "spec": {
             "user": user.username,
             "groups": sorted(user.groups),
-            "extra": {**{key: list(values) for key, values in user.extra.items()}, EXTRA_QUESTION: ["posture"]},
+            "extra": {
+                **{key: list(values) for key, values in user.extra.items()},
+                EXTRA_QUESTION: ["posture"],
+            },
             "resourceAttributes": {key: value for key, value in attributes.items() if value},
         },
     }

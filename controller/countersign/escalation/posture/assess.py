@@ -7,7 +7,16 @@ from typing import Final
 from countersign.decision.identify import SERVICE_ACCOUNT, matches, means
 from countersign.decision.request import UserInfo
 from countersign.escalation.posture.bypasses import BYPASSES, READS, Bypass, Refused, Right
-from countersign.escalation.posture.rbac import ANY, Grant, PolicyRule, Rbac, RbacRequest, Reach, RoleRef, reaches
+from countersign.escalation.posture.rbac import (
+    ANY,
+    Grant,
+    PolicyRule,
+    Rbac,
+    RbacRequest,
+    Reach,
+    RoleRef,
+    reaches,
+)
 from countersign.kube.words import listed
 from countersign.resources.profile import Profile
 from countersign.resources.types import AgentIdentity, Subject, SubjectKind
@@ -91,12 +100,19 @@ class Posture:
         return self.worst is None
 
 
-def assess(identity: AgentIdentity, rbac: Rbac, terms: PostureTerms, answers: Mapping[RbacRequest, bool] | None = None) -> Posture:
+def assess(
+    identity: AgentIdentity,
+    rbac: Rbac,
+    terms: PostureTerms,
+    answers: Mapping[RbacRequest, bool] | None = None,
+) -> Posture:
     """`answers`: what all authorizers of the API server said about this agent, if they were
     asked.
     """
     users = bearers(identity, rbac)
-    grants = rbac.grants({user.username for user in users}, {group for user in users for group in user.groups})
+    grants = rbac.grants(
+        {user.username for user in users}, {group for user in users for group in user.groups}
+    )
     found = (
         _opening(bypass, identity, grants, rbac, terms, answers or {})
         for bypass in BYPASSES
@@ -117,7 +133,11 @@ def questions(posture: Posture) -> tuple[RbacRequest, ...]:
     allow more?
     """
     asks = [ask for opening in posture.open if opening.bypass.direct for ask in opening.asks]
-    return tuple(dict.fromkeys([*asks, *(probe for bypass in BYPASSES if bypass.direct for probe in _probes(bypass))]))
+    return tuple(
+        dict.fromkeys(
+            [*asks, *(probe for bypass in BYPASSES if bypass.direct for probe in _probes(bypass))]
+        )
+    )
 
 
 def bearers(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
@@ -129,7 +149,9 @@ def bearers(identity: AgentIdentity, rbac: Rbac) -> tuple[UserInfo, ...]:
 
 
 def account_groups(namespace: str) -> frozenset[str]:
-    return frozenset({"system:authenticated", "system:serviceaccounts", f"{_ACCOUNTS_OF}{namespace}"})
+    return frozenset(
+        {"system:authenticated", "system:serviceaccounts", f"{_ACCOUNTS_OF}{namespace}"}
+    )
 
 
 def _bearers(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
@@ -155,7 +177,12 @@ def _example(pattern: str) -> str:
 
 
 def _opening(
-    bypass: Bypass, identity: AgentIdentity, grants: Sequence[Grant], rbac: Rbac, terms: PostureTerms, answers: Mapping[RbacRequest, bool]
+    bypass: Bypass,
+    identity: AgentIdentity,
+    grants: Sequence[Grant],
+    rbac: Rbac,
+    terms: PostureTerms,
+    answers: Mapping[RbacRequest, bool],
 ) -> OpenBypass | None:
     found = [
         each
@@ -166,7 +193,10 @@ def _opening(
     asks = tuple(dict.fromkeys(ask for _, ask in found))
     if found and not (bypass.direct and all(answers.get(ask) is False for ask in asks)):
         return OpenBypass(
-            bypass, _where([reach for reach, _ in found]), tuple(dict.fromkeys(str(reach.binding) for reach, _ in found)), asks
+            bypass,
+            _where([reach for reach, _ in found]),
+            tuple(dict.fromkeys(str(reach.binding) for reach, _ in found)),
+            asks,
         )
     allowed = tuple(probe for probe in _probes(bypass) if bypass.direct and answers.get(probe))
     return OpenBypass(bypass, "everywhere", asks=allowed) if allowed else None
@@ -185,10 +215,21 @@ def _granted(right: Right, grants: Sequence[Grant]) -> Iterable[tuple[Reach, Rba
         for verb in right.verbs:
             for reach in reaches(grants, verb, right.group, resource):
                 if right.namespaced or not reach.namespace:
-                    yield reach, RbacRequest(verb, right.group, resource, reach.namespace, min(reach.names, default=""))
+                    yield (
+                        reach,
+                        RbacRequest(
+                            verb,
+                            right.group,
+                            resource,
+                            reach.namespace,
+                            min(reach.names, default=""),
+                        ),
+                    )
 
 
-def _is_harmless(reach: Reach, request: RbacRequest, identity: AgentIdentity, terms: PostureTerms) -> bool:
+def _is_harmless(
+    reach: Reach, request: RbacRequest, identity: AgentIdentity, terms: PostureTerms
+) -> bool:
     """Whether the right helps the agent nothing: it only leads to ServiceAccounts of this same
     agent, or to writes in our namespace, which guards refuse.
     """
@@ -214,7 +255,9 @@ def _only_reads(rule: PolicyRule) -> bool:
     """A kubelet runs commands for whoever may `get` its proxy, and a pod for whoever may `get` its
     exec: no subresource but logs, scales and status.
     """
-    harmless = all(resource != ANY and resource.partition("/")[2] in _READABLE for resource in rule.resources)
+    harmless = all(
+        resource != ANY and resource.partition("/")[2] in _READABLE for resource in rule.resources
+    )
     return harmless and rule.verbs <= set(READS) and "secrets" not in rule.resources
 
 
@@ -232,5 +275,8 @@ def _where(found: Sequence[Reach]) -> str:
     namespaces = sorted({reach.namespace for reach in found if reach.namespace})
     names = sorted({name for reach in found if not reach.namespace for name in reach.names})
     return " and ".join(
-        [*([f"in {listed(namespaces, _NAMED)}"] if namespaces else []), *([f"for {listed(names, _NAMED)}"] if names else [])]
+        [
+            *([f"in {listed(namespaces, _NAMED)}"] if namespaces else []),
+            *([f"for {listed(names, _NAMED)}"] if names else []),
+        ]
     )

@@ -116,8 +116,17 @@ BYPASSES: Final = (
         ),
         also=(
             Right(AUTHENTICATION, ("users",), ("impersonate:user-info",)),
-            Right(AUTHENTICATION, ("serviceaccounts",), ("impersonate:serviceaccount",), namespaced=True),
-            Right(AUTHENTICATION, ("nodes",), ("impersonate:arbitrary-node", "impersonate:associated-node")),
+            Right(
+                AUTHENTICATION,
+                ("serviceaccounts",),
+                ("impersonate:serviceaccount",),
+                namespaced=True,
+            ),
+            Right(
+                AUTHENTICATION,
+                ("nodes",),
+                ("impersonate:arbitrary-node", "impersonate:associated-node"),
+            ),
         ),
         direct=True,
         denied=(Denied(Ground.IMPERSONATION, verbs=("impersonate",)),),
@@ -127,10 +136,24 @@ BYPASSES: Final = (
         lets="write admission policies and webhooks, which decide over everybody's requests",
         remedy=f"take away the writes to {ADMISSION}",
         rights=(
-            Right(ADMISSION, ("mutatingadmissionpolicies", "mutatingwebhookconfigurations"), (*WRITES, "delete")),
-            Right(ADMISSION, ("validatingadmissionpolicies", "validatingadmissionpolicybindings"), ("update", "patch", "create", *REMOVES)),
+            Right(
+                ADMISSION,
+                ("mutatingadmissionpolicies", "mutatingwebhookconfigurations"),
+                (*WRITES, "delete"),
+            ),
+            Right(
+                ADMISSION,
+                ("validatingadmissionpolicies", "validatingadmissionpolicybindings"),
+                ("update", "patch", "create", *REMOVES),
+            ),
         ),
-        also=(Right(ADMISSION, ("mutatingadmissionpolicybindings", "validatingwebhookconfigurations"), (*WRITES, "delete")),),
+        also=(
+            Right(
+                ADMISSION,
+                ("mutatingadmissionpolicybindings", "validatingwebhookconfigurations"),
+                (*WRITES, "delete"),
+            ),
+        ),
         direct=True,
         refused=Refused.JAIL,
         denied=(Denied(Ground.CONFIGURATION, groups=(ADMISSION,), free=READS),),
@@ -147,7 +170,9 @@ BYPASSES: Final = (
         "CanIssueCertificates",
         lets="approve or sign certificates, which could be somebody else's login",
         remedy="take away the verbs approve and sign, and certificatesigningrequests/approval and /nodeclient",
-        rights=(Right(CERTIFICATES, ("certificatesigningrequests/approval",), ("update", "patch")),),
+        rights=(
+            Right(CERTIFICATES, ("certificatesigningrequests/approval",), ("update", "patch")),
+        ),
         also=(
             Right(CERTIFICATES, ("signers",), ("approve", "sign")),
             Right(CERTIFICATES, ("certificatesigningrequests/nodeclient",), ("create",)),
@@ -155,11 +180,16 @@ BYPASSES: Final = (
         direct=True,
         refused=Refused.ENFORCED,
         denied=(
-            Denied(Ground.CERTIFICATES, groups=(CERTIFICATES,), verbs=("approve", "attest", "sign")),
+            Denied(
+                Ground.CERTIFICATES, groups=(CERTIFICATES,), verbs=("approve", "attest", "sign")
+            ),
             Denied(
                 Ground.CERTIFICATES,
                 groups=(CERTIFICATES,),
-                resources=("certificatesigningrequests/approval", "certificatesigningrequests/nodeclient"),
+                resources=(
+                    "certificatesigningrequests/approval",
+                    "certificatesigningrequests/nodeclient",
+                ),
                 free=READS,
             ),
         ),
@@ -172,7 +202,14 @@ BYPASSES: Final = (
         direct=True,
         leads=True,
         refused=Refused.ENFORCED,
-        denied=(Denied(Ground.TOKENS, groups=("",), resources=("serviceaccounts/token",), namespaces=(OURS, "kube-system")),),
+        denied=(
+            Denied(
+                Ground.TOKENS,
+                groups=("",),
+                resources=("serviceaccounts/token",),
+                namespaces=(OURS, "kube-system"),
+            ),
+        ),
     ),
     Bypass(
         "CanEnterNodes",
@@ -180,7 +217,9 @@ BYPASSES: Final = (
         remedy="take away nodes/proxy",
         rights=(Right("", ("nodes/proxy",), ("create", "get")),),
         direct=True,
-        denied=(Denied(Ground.KUBELET, groups=("",), resources=("nodes/proxy", "nodes/checkpoint")),),
+        denied=(
+            Denied(Ground.KUBELET, groups=("",), resources=("nodes/proxy", "nodes/checkpoint")),
+        ),
     ),
     Bypass(
         "CanReplaceApis",
@@ -189,7 +228,13 @@ BYPASSES: Final = (
         rights=(Right("apiregistration.k8s.io", ("apiservices",), WRITES),),
         direct=True,
         refused=Refused.ALWAYS,
-        denied=(Denied(Ground.CONFIGURATION, groups=("apiregistration.k8s.io", "flowcontrol.apiserver.k8s.io"), free=READS),),
+        denied=(
+            Denied(
+                Ground.CONFIGURATION,
+                groups=("apiregistration.k8s.io", "flowcontrol.apiserver.k8s.io"),
+                free=READS,
+            ),
+        ),
     ),
     Bypass(
         "CanDeleteUnread",
@@ -234,13 +279,27 @@ BYPASSES: Final = (
         remedy="grant Secrets by Roles in the agent's own namespaces",
         rights=(Right("", ("secrets",), READS, namespaced=True),),
         stronger=False,
-        denied=(Denied(Ground.SECRETS, groups=("",), resources=("secrets",), namespaces=("", OURS, "kube-system")),),
+        denied=(
+            Denied(
+                Ground.SECRETS,
+                groups=("",),
+                resources=("secrets",),
+                namespaces=("", OURS, "kube-system"),
+            ),
+        ),
     ),
     Bypass(
         "CanShareItsRights",
         lets="grant its own rights to others, who are no agents",
         remedy="take away the writes to roles and bindings",
-        rights=(Right(RBAC, ("clusterrolebindings", "rolebindings", "clusterroles", "roles"), WRITES, namespaced=True),),
+        rights=(
+            Right(
+                RBAC,
+                ("clusterrolebindings", "rolebindings", "clusterroles", "roles"),
+                WRITES,
+                namespaced=True,
+            ),
+        ),
         stronger=False,
         refused=Refused.ENFORCED,
     ),
@@ -251,10 +310,20 @@ BYPASSES: Final = (
         rights=(
             Right("apps", ("statefulsets",), ("delete",), namespaced=True),
             Right("", ("pods", "replicationcontrollers"), ("deletecollection",), namespaced=True),
-            Right("apps", ("daemonsets", "deployments", "replicasets", "statefulsets"), ("deletecollection",), namespaced=True),
+            Right(
+                "apps",
+                ("daemonsets", "deployments", "replicasets", "statefulsets"),
+                ("deletecollection",),
+                namespaced=True,
+            ),
             Right("batch", ("cronjobs", "jobs"), ("deletecollection",), namespaced=True),
             Right("", ("replicationcontrollers/scale",), ("update", "patch"), namespaced=True),
-            Right("apps", ("deployments/scale", "replicasets/scale", "statefulsets/scale"), ("update", "patch"), namespaced=True),
+            Right(
+                "apps",
+                ("deployments/scale", "replicasets/scale", "statefulsets/scale"),
+                ("update", "patch"),
+                namespaced=True,
+            ),
             Right("apiextensions.k8s.io", ("customresourcedefinitions",), ("update", "patch")),
         ),
         stronger=False,

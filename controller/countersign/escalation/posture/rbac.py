@@ -48,7 +48,11 @@ class Binding:
     groups: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        kind, where = ("RoleBinding", f" in {self.namespace}") if self.namespace else ("ClusterRoleBinding", "")
+        kind, where = (
+            ("RoleBinding", f" in {self.namespace}")
+            if self.namespace
+            else ("ClusterRoleBinding", "")
+        )
         return f"{kind}/{self.name}{where} ({self.role})"
 
 
@@ -120,7 +124,11 @@ class Rbac:
         Each binding counts once.
         """
         bindings = {id(binding): binding for binding in self._bindings(users, groups)}
-        return tuple(Grant(binding.namespace, rule, binding) for binding in bindings.values() for rule in self._roles.get(binding.role, ()))
+        return tuple(
+            Grant(binding.namespace, rule, binding)
+            for binding in bindings.values()
+            for rule in self._roles.get(binding.role, ())
+        )
 
     def _bindings(self, users: Iterable[str], groups: Iterable[str]) -> Iterator[Binding]:
         for user in users:
@@ -143,7 +151,12 @@ def reaches(grants: Iterable[Grant], verb: str, group: str, resource: str) -> tu
             Reach(grant.namespace, rule.names, grant.binding)
             for grant in grants
             if (verb in (rule := grant.rule).verbs or ANY in rule.verbs)
-            and (resource == ANY or resource in rule.resources or ANY in rule.resources or of_everything in rule.resources)
+            and (
+                resource == ANY
+                or resource in rule.resources
+                or ANY in rule.resources
+                or of_everything in rule.resources
+            )
             and (group == ANY or group in rule.groups or ANY in rule.groups)
         ]
     )

@@ -27,12 +27,23 @@ def path_of(plural: str) -> str:
 
 def parse_role(document: JsonObject) -> tuple[RoleRef, tuple[PolicyRule, ...]]:
     """A Role or ClusterRole with its rules about resources, without its rules about URLs."""
-    ref = RoleRef(intern(text(document, "metadata", "namespace")), text(document, "metadata", "name"))
-    parts = (items(rule, part) for rule in items(document, "rules") for part in ("verbs", "apiGroups", "resources", "resourceNames"))
+    ref = RoleRef(
+        intern(text(document, "metadata", "namespace")), text(document, "metadata", "name")
+    )
+    parts = (
+        items(rule, part)
+        for rule in items(document, "rules")
+        for part in ("verbs", "apiGroups", "resources", "resourceNames")
+    )
     if _are_too_large(value for part in parts for value in part):
         return ref, (_EVERYTHING,)
     rules = tuple(
-        PolicyRule(_set(rule, "verbs"), _set(rule, "apiGroups"), _set(rule, "resources"), _set(rule, "resourceNames"))
+        PolicyRule(
+            _set(rule, "verbs"),
+            _set(rule, "apiGroups"),
+            _set(rule, "resources"),
+            _set(rule, "resourceNames"),
+        )
         for rule in items(document, "rules")
         if items(rule, "resources")
     )
@@ -50,14 +61,20 @@ def parse_binding(document: JsonObject) -> Binding:
     # leads nowhere.
     role_namespace = {"ClusterRole": "", "Role": namespace or _NOWHERE}.get(kind, _NOWHERE)
     subjects = items(document, "subjects")
-    if _are_too_large(text(subject, part) for subject in subjects for part in ("name", "namespace")):
+    if _are_too_large(
+        text(subject, part) for subject in subjects for part in ("name", "namespace")
+    ):
         subjects = ({"kind": "Group", "name": "system:authenticated"},)
     return Binding(
         namespace=namespace,
         name=text(document, "metadata", "name"),
         role=RoleRef(role_namespace, intern(name)),
         users=tuple(_users(subjects, namespace)),
-        groups=tuple(intern(text(subject, "name")) for subject in subjects if text(subject, "kind") == "Group"),
+        groups=tuple(
+            intern(text(subject, "name"))
+            for subject in subjects
+            if text(subject, "kind") == "Group"
+        ),
     )
 
 
@@ -88,7 +105,9 @@ def _are_too_large(values: Iterable[str]) -> bool:
 
 
 def _set(rule: Any, member: str) -> frozenset[str]:
-    return _shared(frozenset(intern(value) for value in items(rule, member) if isinstance(value, str)))
+    return _shared(
+        frozenset(intern(value) for value in items(rule, member) if isinstance(value, str))
+    )
 
 
 @lru_cache(maxsize=256)

@@ -16,7 +16,14 @@ from countersign.alerts.messages import Condition, Notice, Notices, Report, Stat
 from countersign.cluster_state.views import State
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.escalation.posture.assess import BORROWED, Posture, PostureTerms, assess, bearers, questions
+from countersign.escalation.posture.assess import (
+    BORROWED,
+    Posture,
+    PostureTerms,
+    assess,
+    bearers,
+    questions,
+)
 from countersign.escalation.posture.rbac import Binding, PolicyRule, Rbac, RbacRequest, RoleRef
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.document import JsonObject, items, text
@@ -92,7 +99,13 @@ class _Asked:
 
 class Postures:
     def __init__(
-        self, state: State, rights: Rights, access: Authorizers, told: Told, clock: Clock, terms: Callable[[Snapshot], PostureTerms]
+        self,
+        state: State,
+        rights: Rights,
+        access: Authorizers,
+        told: Told,
+        clock: Clock,
+        terms: Callable[[Snapshot], PostureTerms],
     ) -> None:
         self._state = state
         self._rights = rights
@@ -142,13 +155,17 @@ class Postures:
         for identity in sorted(identities, key=self._last_asked):
             posture = await self._posture(identity, rbac, terms)
             found[identity.meta.name] = posture
-            if posture is not self._shown.get(identity.meta.name) and await self._tell(identity, posture):
+            if posture is not self._shown.get(identity.meta.name) and await self._tell(
+                identity, posture
+            ):
                 self._shown[identity.meta.name] = posture
         for known in (self._asked, self._shown):
             for name in known.keys() - found.keys():
                 del known[name]
         self._assessed = {key: value for key, value in self._assessed.items() if key[0] in found}
-        self._told.meter.postures({name: posture.held for name, posture in found.items() if posture.known})
+        self._told.meter.postures(
+            {name: posture.held for name, posture in found.items() if posture.known}
+        )
 
     def _last_asked(self, identity: AgentIdentity) -> float:
         asked = self._asked.get(identity.meta.name)
@@ -170,7 +187,11 @@ class Postures:
         by_rbac = await self._assess(identity, rbac, terms)
         asked = self._asked.get(name)
         known = asked is not None and asked.by_rbac == by_rbac
-        is_due = asked is not None and (not asked.twice or now - asked.at >= PERIOD - 1) and self._room > 0
+        is_due = (
+            asked is not None
+            and (not asked.twice or now - asked.at >= PERIOD - 1)
+            and self._room > 0
+        )
         if asked is None or not known or is_due:
             self._room -= 1
             self._shown.pop(name, None)  # written again if it differs: a conflict may have lost it
@@ -185,15 +206,24 @@ class Postures:
         return await self._assess(identity, rbac, terms, asked.said)
 
     async def _assess(
-        self, identity: AgentIdentity, rbac: Rbac, terms: PostureTerms, said: Mapping[RbacRequest, bool] | None = None
+        self,
+        identity: AgentIdentity,
+        rbac: Rbac,
+        terms: PostureTerms,
+        said: Mapping[RbacRequest, bool] | None = None,
     ) -> Posture:
         """Computed only if something is new: it takes some milliseconds for each agent."""
         place, known = (identity.meta.name, said is None), (identity, rbac, terms, said)
         if place not in self._assessed or self._assessed[place][0] != known:
-            self._assessed[place] = (known, await asyncio.to_thread(assess, identity, rbac, terms, said or {}))
+            self._assessed[place] = (
+                known,
+                await asyncio.to_thread(assess, identity, rbac, terms, said or {}),
+            )
         return self._assessed[place][1]
 
-    async def _ask(self, users: Sequence[UserInfo], wanted: Sequence[RbacRequest]) -> Mapping[RbacRequest, bool]:
+    async def _ask(
+        self, users: Sequence[UserInfo], wanted: Sequence[RbacRequest]
+    ) -> Mapping[RbacRequest, bool]:
         """An agent is allowed what one of its users is allowed. Raises ApiError."""
         answers: dict[RbacRequest, bool] = {}
         for user in users:
@@ -216,7 +246,9 @@ class Postures:
     async def _tell(self, identity: AgentIdentity, posture: Posture) -> bool:
         """False if it could not be written."""
         condition = held(posture)
-        before = _held_before(self._told.statuses.current(_PLURAL, identity.meta.name, identity.meta.uid))
+        before = _held_before(
+            self._told.statuses.current(_PLURAL, identity.meta.name, identity.meta.uid)
+        )
         fields = {"bypasses": [opening.sentence[:_LONGEST] for opening in posture.open]}
         try:
             await self._told.statuses.report(Report(_PLURAL, identity.meta, (condition,), fields))
@@ -226,7 +258,9 @@ class Postures:
         if condition.holds is False and before != "False":
             _log.warning("Agent %s is not held: %s", identity.meta.name, condition.message)
             about = Target(GROUP, VERSION, _PLURAL, identity.meta.name, uid=identity.meta.uid)
-            await self._told.notices.tell(Notice("AgentIdentity", about, "NotHeld", condition.message, warning=True))
+            await self._told.notices.tell(
+                Notice("AgentIdentity", about, "NotHeld", condition.message, warning=True)
+            )
         return True
 
     async def _tell_unknown(self, identities: Iterable[AgentIdentity]) -> None:
@@ -237,22 +271,38 @@ class Postures:
         if not self._rights.fault:
             return
         message = f"The operator cannot read roles and bindings, so it cannot tell which bypasses are open: {self._rights.fault}"
-        condition = Condition("Held", holds=None, reason="RightsUnknown", message=message[:_LONGEST])
+        condition = Condition(
+            "Held", holds=None, reason="RightsUnknown", message=message[:_LONGEST]
+        )
         for identity in identities:
             await self._told.statuses.report(Report(_PLURAL, identity.meta, (condition,)))
 
 
 def held(posture: Posture) -> Condition:
     if posture.worst is not None:
-        return Condition("Held", holds=False, reason=posture.worst.bypass.name, message=posture.worst.sentence[:_LONGEST])
+        return Condition(
+            "Held",
+            holds=False,
+            reason=posture.worst.bypass.name,
+            message=posture.worst.sentence[:_LONGEST],
+        )
     if not posture.known:
         return Condition("Held", holds=None, reason="RightsOfPeople", message=BORROWED)
     if posture.open:
         names = ", ".join(opening.bypass.name for opening in posture.open)
         message = f"No direct bypass is open. Indirect ones are: {names} (status.bypasses)."
         return Condition("Held", holds=True, reason="OnlyIndirect", message=message)
-    return Condition("Held", holds=True, reason="NoBypass", message="Its rights leave no known bypass open.")
+    return Condition(
+        "Held", holds=True, reason="NoBypass", message="Its rights leave no known bypass open."
+    )
 
 
 def _held_before(status: JsonObject) -> str:
-    return next((text(condition, "status") for condition in items(status, "conditions") if text(condition, "type") == "Held"), "")
+    return next(
+        (
+            text(condition, "status")
+            for condition in items(status, "conditions")
+            if text(condition, "type") == "Held"
+        ),
+        "",
+    )

@@ -6,7 +6,13 @@ from typing import Final
 
 from countersign.cluster_state.views import Watches
 from countersign.escalation.posture.rbac import Binding, PolicyRule, RoleRef
-from countersign.escalation.posture.rbac_objects import COLLECTIONS, ROLES, parse_binding, parse_role, path_of
+from countersign.escalation.posture.rbac_objects import (
+    COLLECTIONS,
+    ROLES,
+    parse_binding,
+    parse_role,
+    path_of,
+)
 from countersign.kube.document import JsonObject, text
 from countersign.kube.errors import UnableError
 
@@ -27,7 +33,9 @@ class RightsBook:
     @property
     def fault(self) -> str:
         """Why roles or bindings are unknown; "" if they are known or still loading."""
-        return next((self._watches.faults[path] for path in _PATHS if path in self._watches.faults), "")
+        return next(
+            (self._watches.faults[path] for path in _PATHS if path in self._watches.faults), ""
+        )
 
     def known(self) -> tuple[Mapping[RoleRef, Sequence[PolicyRule]], Sequence[Binding]] | None:
         """Copies of all roles and bindings.
@@ -42,9 +50,14 @@ class RightsBook:
 
     def _apply(self, plural: str, event: str, document: JsonObject) -> None:
         self.version += 1
-        namespace, name = text(document, "metadata", "namespace"), text(document, "metadata", "name")
+        namespace, name = (
+            text(document, "metadata", "namespace"),
+            text(document, "metadata", "name"),
+        )
         if event == "DELETED":
-            self._roles.pop(RoleRef(namespace, name), None) if plural in ROLES else self._bindings.pop((namespace, name), None)
+            self._roles.pop(
+                RoleRef(namespace, name), None
+            ) if plural in ROLES else self._bindings.pop((namespace, name), None)
         elif plural in ROLES:
             ref, rules = parse_role(document)
             self._roles[ref] = rules

@@ -10,7 +10,14 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, Agent, Directory, exact_username, is_glob
+from countersign.decision.identify import (
+    BUILTIN_CONTROLLERS,
+    SERVICE_ACCOUNT,
+    Agent,
+    Directory,
+    exact_username,
+    is_glob,
+)
 from countersign.decision.request import UserInfo
 from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.bypasses import BYPASSES, REMOVES, WRITES, Right
@@ -27,14 +34,23 @@ EVERY: Final = ("*", "*")
 Named = tuple[str, str]
 """The namespace and the name of an account or a Role; `*` matches all."""
 
-BUILT_IN: Final = frozenset((KUBE_SYSTEM, name.rpartition(":")[2]) for name in BUILTIN_CONTROLLERS if name.startswith(SERVICE_ACCOUNT))
+BUILT_IN: Final = frozenset(
+    (KUBE_SYSTEM, name.rpartition(":")[2])
+    for name in BUILTIN_CONTROLLERS
+    if name.startswith(SERVICE_ACCOUNT)
+)
 """The accounts of the built-in controllers. No guard applies to them."""
 _ACCOUNTS: Final = "system:serviceaccounts"
 _EVERYBODY: Final = frozenset({_ACCOUNTS, "system:authenticated"})
 _HELD_BACK: Final = (
     # A RoleBinding in a namespace can grant the namespace's own deletion.
     *(
-        Right(row.resource.group, (row.resource.resource,), REMOVES, namespaced=row.namespaced or row.resource == NAMESPACES)
+        Right(
+            row.resource.group,
+            (row.resource.resource,),
+            REMOVES,
+            namespaced=row.namespaced or row.resource == NAMESPACES,
+        )
         for row in DELETIONS
         if not row.runs
     ),
@@ -53,12 +69,20 @@ _BY_A_CHANGE: Final = (
     Right(DEFINITIONS.group, (DEFINITIONS.resource,), ("update", "patch")),
 )
 _STRONGER: Final = tuple(bypass for bypass in BYPASSES if bypass.stronger)
-LEADING: Final = tuple(right for bypass in _STRONGER if bypass.leads for right in (*bypass.rights, *bypass.also))
+LEADING: Final = tuple(
+    right for bypass in _STRONGER if bypass.leads for right in (*bypass.rights, *bypass.also)
+)
 """Rights to take over other accounts of a namespace.
 
 They matter if a stronger account lives there.
 """
-DIRECT: Final = tuple(right for bypass in BYPASSES if bypass.direct for right in (*bypass.rights, *bypass.also) if right.namespaced)
+DIRECT: Final = tuple(
+    right
+    for bypass in BYPASSES
+    if bypass.direct
+    for right in (*bypass.rights, *bypass.also)
+    if right.namespaced
+)
 """The direct bypasses that a RoleBinding can grant."""
 USUAL: Final = (*_HELD_BACK, *(right for bypass in _STRONGER for right in bypass.rights))
 """Every ordinary role that makes an account stronger than an agent grants at least one of these
@@ -72,12 +96,21 @@ def grave(listed: Iterable[GroupResource] = ()) -> tuple[Right, ...]:
     `listed`: kinds that environments list.
     """
     known = {(right.group, resource) for right in _HELD_BACK for resource in right.resources}
-    more = [kind for kind in sorted({*listed, *DATA_OWNERS}, key=str) if (kind.group, kind.resource) not in known]
+    more = [
+        kind
+        for kind in sorted({*listed, *DATA_OWNERS}, key=str)
+        if (kind.group, kind.resource) not in known
+    ]
     return (
         *_HELD_BACK,
         *(Right(kind.group, (kind.resource,), REMOVES, namespaced=True) for kind in more),
         *_BY_A_CHANGE,
-        *(right for bypass in _STRONGER if not bypass.leads for right in (*bypass.rights, *bypass.also)),
+        *(
+            right
+            for bypass in _STRONGER
+            if not bypass.leads
+            for right in (*bypass.rights, *bypass.also)
+        ),
     )
 
 
@@ -98,9 +131,10 @@ class Stronger:
     @property
     def sentence(self) -> str:
         namespace, name = self.account
-        who = {EVERY: "every ServiceAccount", (namespace, ANY): f"every ServiceAccount of {namespace}"}.get(
-            self.account, f"{namespace}/{name}"
-        )
+        who = {
+            EVERY: "every ServiceAccount",
+            (namespace, ANY): f"every ServiceAccount of {namespace}",
+        }.get(self.account, f"{namespace}/{name}")
         where = f"in {self.where}" if self.where else "everywhere"
         return f"{who} may {self.right.verbs[0]} {self.right.resources[0]} {where}: {self.binding}"
 
@@ -170,11 +204,18 @@ class _Search:
         if role is None:
             return
         near = binding.namespace in self.namespaces or ANY in self.namespaces
-        right = role.inside or (role.leading if near else None) if binding.namespace else role.everywhere
+        right = (
+            role.inside or (role.leading if near else None)
+            if binding.namespace
+            else role.everywhere
+        )
         if right is None:
             return
         for account in _accounts(binding):
-            reason, known = Stronger(account, right, binding.namespace, binding), self.found.get(account)
+            reason, known = (
+                Stronger(account, right, binding.namespace, binding),
+                self.found.get(account),
+            )
             if known is not None and self.rank(known) <= self.rank(reason):
                 continue
             if account not in BUILT_IN and not self._is_agent(account):
@@ -205,8 +246,14 @@ def strength(
     `cloud`: namespaces with a cloud account, which others could take over.
     """
     rights = (*grave(listed), *LEADING)
-    given = {ref: role for ref, rules in roles.items() if (role := role_of(tuple(rules), rights)) is not None}
-    search = _Search(given, agents, {right: place for place, right in reversed(list(enumerate(rights)))})
+    given = {
+        ref: role
+        for ref, rules in roles.items()
+        if (role := role_of(tuple(rules), rights)) is not None
+    }
+    search = _Search(
+        given, agents, {right: place for place, right in reversed(list(enumerate(rights)))}
+    )
     search.namespaces.update(cloud)
     relevant = [binding for binding in bindings if binding.role in given]
     before = -1
@@ -217,7 +264,12 @@ def strength(
     found = sorted(search.found.values(), key=lambda reason: (search.rank(reason), reason.account))
     namespaces = frozenset(search.namespaces)
     deep = frozenset({KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.reaches_out)})
-    bypassing = {account for binding in relevant if role_of(tuple(roles[binding.role]), DIRECT) for account in _accounts(binding)}
+    bypassing = {
+        account
+        for binding in relevant
+        if role_of(tuple(roles[binding.role]), DIRECT)
+        for account in _accounts(binding)
+    }
     return Strength(
         far=deep | {*cloud} | {namespace for namespace, _ in bypassing & search.found.keys()},
         found=tuple(found),
@@ -225,11 +277,16 @@ def strength(
         namespaces=namespaces,
         deep=deep,
         everywhere=frozenset(ref.name for ref in given if not ref.namespace),
-        inside=frozenset(ref.name for ref, role in given.items() if not ref.namespace and role.inside),
+        inside=frozenset(
+            ref.name for ref, role in given.items() if not ref.namespace and role.inside
+        ),
         roles=frozenset(
             (ref.namespace, ref.name)
             for ref, role in given.items()
-            if ref.namespace and (role.inside or (role.leading and (ref.namespace in namespaces or ANY in namespaces)))
+            if ref.namespace
+            and (
+                role.inside or (role.leading and (ref.namespace in namespaces or ANY in namespaces))
+            )
         ),
     )
 
@@ -240,7 +297,9 @@ def role_of(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> StrongR
 
     Cached, since many roles have the same rules, and few of them change.
     """
-    given = sorted({place for rule in rules for place, right in _near(rule, rights) if _gives(rule, right)})
+    given = sorted(
+        {place for rule in rules for place, right in _near(rule, rights) if _gives(rule, right)}
+    )
     if not given:
         return None
     found = [rights[place] for place in given]
@@ -254,7 +313,11 @@ def role_of(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> StrongR
 def _near(rule: PolicyRule, rights: tuple[Right, ...]) -> Iterable[tuple[int, Right]]:
     """The rights in the rule's API groups, with their places in the order."""
     by_group = _by_group(rights)
-    return (each for group in (by_group if ANY in rule.groups else rule.groups) for each in by_group.get(group, ()))
+    return (
+        each
+        for group in (by_group if ANY in rule.groups else rule.groups)
+        for each in by_group.get(group, ())
+    )
 
 
 @lru_cache(maxsize=4)
@@ -298,13 +361,22 @@ def _namespaces_of(subject: Subject) -> Collection[str]:
         case SubjectKind.GROUP:
             if subject.name in (_ACCOUNTS, "system:authenticated"):
                 return ("*",)
-            return (subject.name.removeprefix(f"{_ACCOUNTS}:"),) if subject.name.startswith(f"{_ACCOUNTS}:") else ()
+            return (
+                (subject.name.removeprefix(f"{_ACCOUNTS}:"),)
+                if subject.name.startswith(f"{_ACCOUNTS}:")
+                else ()
+            )
         case SubjectKind.USER:
             fixed = subject.name.partition("*")[0].partition("?")[0]
             namespace, colon, _ = fixed.removeprefix(SERVICE_ACCOUNT).partition(":")
             if fixed.startswith(SERVICE_ACCOUNT) and colon:
                 return (namespace,)
-            return ("*",) if is_glob(subject.name) and (fixed.startswith(SERVICE_ACCOUNT) or SERVICE_ACCOUNT.startswith(fixed)) else ()
+            return (
+                ("*",)
+                if is_glob(subject.name)
+                and (fixed.startswith(SERVICE_ACCOUNT) or SERVICE_ACCOUNT.startswith(fixed))
+                else ()
+            )
 
 
 def _accounts(binding: Binding) -> Iterable[Named]:

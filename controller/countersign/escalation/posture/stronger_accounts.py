@@ -12,14 +12,24 @@ from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.bypasses import Right
 from countersign.escalation.posture.rbac import ANY, RbacRequest
 from countersign.escalation.posture.report import Authorizers, Rights
-from countersign.escalation.posture.strength import DIRECT, EVERY, KUBE_SYSTEM, LEADING, USUAL, Strength, strength
+from countersign.escalation.posture.strength import (
+    DIRECT,
+    EVERY,
+    KUBE_SYSTEM,
+    LEADING,
+    USUAL,
+    Strength,
+    strength,
+)
 from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
 from countersign.resources.types import AgentIdentity, ProtectedEnvironment
 
 SHOWN: Final = 20
 _ANY: Final = frozenset({ANY})
-UNREADABLE: Final = Strength((), frozenset({EVERY}), _ANY, _ANY, _ANY, _ANY, frozenset({EVERY}), _ANY)
+UNREADABLE: Final = Strength(
+    (), frozenset({EVERY}), _ANY, _ANY, _ANY, _ANY, frozenset({EVERY}), _ANY
+)
 """Used while roles and bindings cannot be read: every account may be stronger."""
 
 
@@ -31,7 +41,9 @@ class Strengths:
         self._our_namespace = our_namespace
         self._last: tuple[object, Strength] | None = None
 
-    async def now(self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]) -> Strength:
+    async def now(
+        self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]
+    ) -> Strength:
         """Raises UnableError until all roles and bindings have been listed once."""
         key = (self._rights.version, tuple(identities), tuple(environments))
         if self._last is not None and self._last[0] == key:
@@ -44,7 +56,11 @@ class Strengths:
                 return UNREADABLE
             raise UnableError("Roles and bindings are still being listed.")
         listed = [kind for environment in environments for kind in environment.resources]
-        cloud = {account.namespace for environment in environments for account in environment.signed_accounts}
+        cloud = {
+            account.namespace
+            for environment in environments
+            for account in environment.signed_accounts
+        }
         found = await asyncio.to_thread(strength, *known, Directory(identities, ()), listed, cloud)
         self._last = (key, found)
         return found
@@ -53,7 +69,11 @@ class Strengths:
         """The sentences for the status of the environment `default`, the gravest first, without our
         own accounts.
         """
-        found = [reason.sentence for reason in (self._last[1].found if self._last else ()) if reason.account[0] != self._our_namespace]
+        found = [
+            reason.sentence
+            for reason in (self._last[1].found if self._last else ())
+            if reason.account[0] != self._our_namespace
+        ]
         more = len(found) - SHOWN
         return [*found[:SHOWN], *([f"and {more} more"] if more > 0 else [])]
 
@@ -70,9 +90,13 @@ class LiveStrengths:
     async def of(self, snapshot: Snapshot) -> Strength:
         """Raises UnableError."""
         if self._rights.known() is None:
-            raise UnableError(f"roles and bindings are not known ({self._rights.fault or 'they are still being listed'}).")
+            raise UnableError(
+                f"roles and bindings are not known ({self._rights.fault or 'they are still being listed'})."
+            )
         async with self._computing:
-            return await self._strengths.now(tuple(snapshot.identities.values()), tuple(snapshot.environments.values()))
+            return await self._strengths.now(
+                tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
+            )
 
     async def checked(self, known: Strength, namespace: str, name: str) -> Strength:
         """Ask the API server's authorizers about one account.
@@ -84,13 +108,31 @@ class LiveStrengths:
         def where(right: Right) -> str:
             if not right.namespaced:
                 return ""
-            is_at_home = right in DIRECT if is_known else right not in LEADING or namespace in known.namespaces
+            is_at_home = (
+                right in DIRECT
+                if is_known
+                else right not in LEADING or namespace in known.namespaces
+            )
             return namespace if is_at_home else KUBE_SYSTEM
 
         user = UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
-        questions = [RbacRequest(right.verbs[0], right.group, resource, where(right)) for right in USUAL for resource in right.resources]
+        questions = [
+            RbacRequest(right.verbs[0], right.group, resource, where(right))
+            for right in USUAL
+            for resource in right.resources
+        ]
         try:
-            answers = await asyncio.gather(*(self._authorizers.allowed(user, each) for each in questions))
+            answers = await asyncio.gather(
+                *(self._authorizers.allowed(user, each) for each in questions)
+            )
         except ApiError as error:
-            raise UnableError(f"the rights of {namespace}/{name} could not be read ({error}).") from error
-        return replace(known, accounts=known.accounts | {(namespace, name)}, far=known.far | {namespace}) if any(answers) else known
+            raise UnableError(
+                f"the rights of {namespace}/{name} could not be read ({error})."
+            ) from error
+        return (
+            replace(
+                known, accounts=known.accounts | {(namespace, name)}, far=known.far | {namespace}
+            )
+            if any(answers)
+            else known
+        )

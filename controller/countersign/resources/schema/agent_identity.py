@@ -8,7 +8,18 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from countersign.kube.document import JsonObject
-from countersign.resources.schema.base import ATOMIC, SET, Closed, Column, Kind, NamespaceName, Status, Username, read, rule
+from countersign.resources.schema.base import (
+    ATOMIC,
+    SET,
+    Closed,
+    Column,
+    Kind,
+    NamespaceName,
+    Status,
+    Username,
+    read,
+    rule,
+)
 from countersign.resources.types import AgentIdentity, Subject, SubjectKind
 
 _Glob = Annotated[str, Field(min_length=1, max_length=1024)]
@@ -28,15 +39,29 @@ class SubjectModel(Closed):
             "User: an anchored glob with * and ?, for an agent in upper or lower case. Group: its exact name."
         ),
     ]
-    namespace: Annotated[NamespaceName | None, Field(description="The ServiceAccount's namespace; only for ServiceAccounts.")] = None
+    namespace: Annotated[
+        NamespaceName | None,
+        Field(description="The ServiceAccount's namespace; only for ServiceAccounts."),
+    ] = None
     groups: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=256)], ...],
-        Field(max_length=16, description="Groups that the requester must hold as well, all of them.", json_schema_extra=SET),
+        Field(
+            max_length=16,
+            description="Groups that the requester must hold as well, all of them.",
+            json_schema_extra=SET,
+        ),
     ] = ()
     extra: Annotated[
-        dict[str, Annotated[tuple[_Glob, ...], Field(min_length=1, max_length=16, json_schema_extra=ATOMIC)]],
+        dict[
+            str,
+            Annotated[
+                tuple[_Glob, ...], Field(min_length=1, max_length=16, json_schema_extra=ATOMIC)
+            ],
+        ],
         Field(
-            default_factory=dict, max_length=16, description="Extra values of the requester: for each key one of these globs must match."
+            default_factory=dict,
+            max_length=16,
+            description="Extra values of the requester: for each key one of these globs must match.",
         ),
     ]
 
@@ -75,11 +100,18 @@ class AgentIdentitySpec(Closed):
     ] = ()
     sponsor_from: Annotated[
         Literal["Username"] | None,
-        Field(description="Username: the agent uses its human's own name, and that human is the sponsor."),
+        Field(
+            description="Username: the agent uses its human's own name, and that human is the sponsor."
+        ),
     ] = None
     subjects: Annotated[
         tuple[SubjectItem, ...],
-        Field(min_length=1, max_length=256, description="Who the agent is to the API server: any of these.", json_schema_extra=ATOMIC),
+        Field(
+            min_length=1,
+            max_length=256,
+            description="Who the agent is to the API server: any of these.",
+            json_schema_extra=ATOMIC,
+        ),
     ]
 
 
@@ -89,7 +121,9 @@ class AgentIdentityStatus(Status):
     bypasses: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...],
         Field(
-            max_length=16, description="The open bypasses, the gravest first: who grants them, and the remedy.", json_schema_extra=ATOMIC
+            max_length=16,
+            description="The open bypasses, the gravest first: who grants them, and the remedy.",
+            json_schema_extra=ATOMIC,
         ),
     ] = ()
 
@@ -111,12 +145,25 @@ AGENT_IDENTITY = Kind(
     },
     columns=(
         Column("Sponsors", ".spec.sponsors", "The people who run the agent."),
-        Column("Sponsor-From", ".spec.sponsorFrom", "Where the sponsor comes from, if not from the list.", wide=True),
+        Column(
+            "Sponsor-From",
+            ".spec.sponsorFrom",
+            "Where the sponsor comes from, if not from the list.",
+            wide=True,
+        ),
         Column("Kind", ".spec.subjects[0].kind", "Kind of the first subject."),
         Column("Namespace", ".spec.subjects[0].namespace", "Namespace of the first subject."),
         Column("Subject", ".spec.subjects[0].name", "Name of the first subject."),
-        Column("Held", '.status.conditions[?(@.type=="Held")].status', "Whether this agent has no direct bypass of Countersign."),
-        Column("Why", '.status.conditions[?(@.type=="Held")].reason', "The gravest bypass that is open."),
+        Column(
+            "Held",
+            '.status.conditions[?(@.type=="Held")].status',
+            "Whether this agent has no direct bypass of Countersign.",
+        ),
+        Column(
+            "Why",
+            '.status.conditions[?(@.type=="Held")].reason',
+            "The gravest bypass that is open.",
+        ),
         Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
     ),
 )

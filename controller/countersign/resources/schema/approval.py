@@ -7,7 +7,17 @@ from pydantic import Field
 from countersign.kube.document import JsonObject
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.schema.base import ATOMIC, IMMUTABLE, LIST_LINE, Closed, Column, Kind, ObjectName, Status, read
+from countersign.resources.schema.base import (
+    ATOMIC,
+    IMMUTABLE,
+    LIST_LINE,
+    Closed,
+    Column,
+    Kind,
+    ObjectName,
+    Status,
+    read,
+)
 from countersign.resources.types import Approval
 
 _LONGEST_LINE: Final = 64 + 2 + 253  # the digest, two blanks, the name
@@ -19,10 +29,17 @@ class ApprovalSpec(Closed):
     change_request: Annotated[ObjectName, Field(description="The name of the ChangeRequest.")]
     reviewer: Annotated[ObjectName, Field(description="The name of the Reviewer who signed.")]
     decision: Annotated[
-        ReviewerVerdict, Field(description="Approve or Reject. One rejection ends the request. Confirm: of your own request, by a touch.")
+        ReviewerVerdict,
+        Field(
+            description="Approve or Reject. One rejection ends the request. Confirm: of your own request, by a touch."
+        ),
     ]
     comment: Annotated[
-        str, Field(max_length=1000, description="Why. After a rejection the requester reads it in the status of the ChangeRequest.")
+        str,
+        Field(
+            max_length=1000,
+            description="Why. After a rejection the requester reads it in the status of the ChangeRequest.",
+        ),
     ] = ""
     signature: Annotated[
         str,
@@ -34,7 +51,9 @@ class ApprovalSpec(Closed):
         ),
     ]
     statements: Annotated[
-        tuple[Annotated[str, Field(min_length=1, max_length=_LONGEST_LINE, pattern=LIST_LINE)], ...],
+        tuple[
+            Annotated[str, Field(min_length=1, max_length=_LONGEST_LINE, pattern=LIST_LINE)], ...
+        ],
         Field(
             max_length=MOST_AT_ONCE,
             description="If one signature covers several change requests: the lines of the signed list, each a statement's SHA-256 and "
@@ -70,4 +89,12 @@ APPROVAL = Kind(
 def parse_approval(obj: JsonObject) -> Approval:
     """Raises WireError."""
     meta, spec = read(APPROVAL, ApprovalSpec, obj)
-    return Approval(meta, spec.change_request, spec.reviewer, spec.decision, spec.comment, spec.signature, spec.statements)
+    return Approval(
+        meta,
+        spec.change_request,
+        spec.reviewer,
+        spec.decision,
+        spec.comment,
+        spec.signature,
+        spec.statements,
+    )

@@ -11,7 +11,16 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Annotated, Any, Final, Literal, TypeVar
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StrictBool, StrictInt, ValidationError, WithJsonSchema
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    StrictBool,
+    StrictInt,
+    ValidationError,
+    WithJsonSchema,
+)
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
@@ -72,7 +81,12 @@ def rule(expression: str, message: str, path: str = "") -> dict[str, str]:
 
 
 IMMUTABLE: Final = {
-    "x-kubernetes-validations": [rule("self == oldSelf", "a signature stands on this: it cannot be changed, create another one")]
+    "x-kubernetes-validations": [
+        rule(
+            "self == oldSelf",
+            "a signature stands on this: it cannot be changed, create another one",
+        )
+    ]
 }
 
 
@@ -124,7 +138,10 @@ Time = Annotated[
             "maxLength": times.MOST,
             "pattern": times.PATTERN,
             "x-kubernetes-validations": [
-                rule(f"!self.matches('{times.PATTERN}') || string(timestamp(self)) == self", "there is no such day or hour")
+                rule(
+                    f"!self.matches('{times.PATTERN}') || string(timestamp(self)) == self",
+                    "there is no such day or hour",
+                )
             ],
         }
     ),
@@ -147,11 +164,18 @@ class Closed(BaseModel):
 class ConditionModel(Closed):
     """One aspect of the object's state (metav1.Condition)."""
 
-    type: Annotated[str, Field(min_length=1, max_length=316, description="CamelCase name of the condition.")]
+    type: Annotated[
+        str, Field(min_length=1, max_length=316, description="CamelCase name of the condition.")
+    ]
     status: Annotated[Literal["True", "False", "Unknown"], Field(description="Whether it holds.")]
-    observed_generation: Annotated[StrictInt | None, Field(ge=0, description="The generation of the object that this was seen on.")] = None
+    observed_generation: Annotated[
+        StrictInt | None,
+        Field(ge=0, description="The generation of the object that this was seen on."),
+    ] = None
     last_transition_time: Annotated[Time, Field(description="When the status last changed.")]
-    reason: Annotated[str, Field(min_length=1, max_length=1024, description="One CamelCase word for machines.")]
+    reason: Annotated[
+        str, Field(min_length=1, max_length=1024, description="One CamelCase word for machines.")
+    ]
     message: Annotated[str, Field(max_length=4096, description="One sentence for people.")]
 
 
@@ -159,9 +183,12 @@ class Status(Closed):
     """What the operator has seen. Nothing is allowed by it."""
 
     conditions: Annotated[
-        tuple[ConditionModel, ...], Field(max_length=32, description="Conditions by type.", json_schema_extra=list_map("type"))
+        tuple[ConditionModel, ...],
+        Field(max_length=32, description="Conditions by type.", json_schema_extra=list_map("type")),
     ] = ()
-    observed_generation: Annotated[StrictInt | None, Field(ge=0, description="The generation that this status is about.")] = None
+    observed_generation: Annotated[
+        StrictInt | None, Field(ge=0, description="The generation that this status is about.")
+    ] = None
 
 
 class _Metadata(BaseModel):
@@ -219,7 +246,13 @@ def read(kind: Kind, model: type[SpecT], obj: JsonObject) -> tuple[Meta, SpecT]:
     """
     _check_type(obj, kind.kind, API_VERSION, kind.resource)
     meta = read_meta(obj, kind.resource)
-    return meta, _validate(model, obj.get("spec"), where=f"{kind.resource}/{meta.name}", field="spec", explain=kind.plural)
+    return meta, _validate(
+        model,
+        obj.get("spec"),
+        where=f"{kind.resource}/{meta.name}",
+        field="spec",
+        explain=kind.plural,
+    )
 
 
 def read_meta(obj: JsonObject, resource: str) -> Meta:
@@ -227,7 +260,9 @@ def read_meta(obj: JsonObject, resource: str) -> Meta:
 
     Raises WireError.
     """
-    metadata = _validate(_Metadata, obj.get("metadata"), where=resource, field="metadata", explain="")
+    metadata = _validate(
+        _Metadata, obj.get("metadata"), where=resource, field="metadata", explain=""
+    )
     return Meta(
         name=metadata.name,
         uid=metadata.uid,
@@ -241,17 +276,23 @@ def read_meta(obj: JsonObject, resource: str) -> Meta:
 def _check_type(obj: JsonObject, kind: str, api_version: str, resource: str) -> None:
     found = (obj.get("apiVersion", api_version), obj.get("kind", kind))
     if found != (api_version, kind):
-        raise WireError(f"{resource}: this is {found[1]} of {found[0]}; write kind {kind} of {api_version}")
+        raise WireError(
+            f"{resource}: this is {found[1]} of {found[0]}; write kind {kind} of {api_version}"
+        )
 
 
-def _validate(model: type[ModelT], value: object, *, where: str, field: str, explain: str) -> ModelT:
+def _validate(
+    model: type[ModelT], value: object, *, where: str, field: str, explain: str
+) -> ModelT:
     if value is None:
         raise WireError(f"{where}: {field} is missing; add it")
     try:
         return model.model_validate(value)
     except ValidationError as error:
         first = error.errors(include_url=False)[0]
-        path = field + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        path = field + "".join(
+            f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"]
+        )
         remedy = f"correct it (kubectl explain {explain}.{field})" if explain else "correct it"
         raise WireError(f"{where}: {path}: {_sentence(first)}; {remedy}") from error
 

@@ -11,7 +11,13 @@ from pydantic import Field
 
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.kube.times import parse_time, render_time
-from countersign.resources.names import ANNOTATION_REPLICAS, ANNOTATION_SPONSORS, ANNOTATION_WITHDRAWN, API_VERSION, UNDONE
+from countersign.resources.names import (
+    ANNOTATION_REPLICAS,
+    ANNOTATION_SPONSORS,
+    ANNOTATION_WITHDRAWN,
+    API_VERSION,
+    UNDONE,
+)
 from countersign.resources.outcomes import Outcome
 from countersign.resources.schema.base import (
     API_GROUP,
@@ -40,33 +46,63 @@ _Username = Annotated[str, Field(min_length=1, max_length=1024)]
 class ClusterModel(Closed):
     """The cluster that this is about."""
 
-    name: Annotated[str, Field(min_length=1, max_length=253, description="What people call the cluster.")]
+    name: Annotated[
+        str, Field(min_length=1, max_length=253, description="What people call the cluster.")
+    ]
     uid: Annotated[
-        str, Field(min_length=1, max_length=128, description="The UID of its namespace kube-system, which identifies the cluster.")
+        str,
+        Field(
+            min_length=1,
+            max_length=128,
+            description="The UID of its namespace kube-system, which identifies the cluster.",
+        ),
     ]
 
 
 class TargetModel(Closed):
     """The one object that would be changed."""
 
-    group: Annotated[str, Field(max_length=253, pattern=API_GROUP, description='Its API group; "" is the core group.')]
-    version: Annotated[str, Field(min_length=1, max_length=63, description="The API version of the request.")]
-    resource: Annotated[str, Field(min_length=1, max_length=128, description="Its resource, in the plural.")]
-    namespace: Annotated[str, Field(max_length=63, description="Its namespace; left out for a cluster-scoped object.")] = ""
+    group: Annotated[
+        str,
+        Field(
+            max_length=253, pattern=API_GROUP, description='Its API group; "" is the core group.'
+        ),
+    ]
+    version: Annotated[
+        str, Field(min_length=1, max_length=63, description="The API version of the request.")
+    ]
+    resource: Annotated[
+        str, Field(min_length=1, max_length=128, description="Its resource, in the plural.")
+    ]
+    namespace: Annotated[
+        str,
+        Field(max_length=63, description="Its namespace; left out for a cluster-scoped object."),
+    ] = ""
     name: Annotated[str, Field(min_length=1, max_length=512, description="Its name.")]
     uid: Annotated[
-        _Uid, Field(description="Its UID: an object created later under the same name is another one. Left out for a CREATE.")
+        _Uid,
+        Field(
+            description="Its UID: an object created later under the same name is another one. Left out for a CREATE."
+        ),
     ] = ""
 
 
 class ChangeModel(Closed):
     """What would change."""
 
-    old: Annotated[_Digest, Field(description="Digest of the object as it is (UPDATE, DELETE).")] = ""
-    new: Annotated[_Digest, Field(description="Digest of the object as it would be (UPDATE, CREATE).")] = ""
+    old: Annotated[
+        _Digest, Field(description="Digest of the object as it is (UPDATE, DELETE).")
+    ] = ""
+    new: Annotated[
+        _Digest, Field(description="Digest of the object as it would be (UPDATE, CREATE).")
+    ] = ""
     lines: Annotated[
         tuple[Annotated[str, Field(max_length=512)], ...],
-        Field(max_length=128, description="The same for people: one change a line.", json_schema_extra=ATOMIC),
+        Field(
+            max_length=128,
+            description="The same for people: one change a line.",
+            json_schema_extra=ATOMIC,
+        ),
     ] = ()
 
 
@@ -76,21 +112,39 @@ class LossesModel(Closed):
     What is left out was not counted. The webhook counts again before it allows the change.
     """
 
-    volumes: Annotated[Count | None, Field(description="PersistentVolumeClaims and their data.")] = None
-    load_balancers: Annotated[Count | None, Field(description="LoadBalancer Services and their addresses.")] = None
+    volumes: Annotated[
+        Count | None, Field(description="PersistentVolumeClaims and their data.")
+    ] = None
+    load_balancers: Annotated[
+        Count | None, Field(description="LoadBalancer Services and their addresses.")
+    ] = None
 
 
 class RequesterModel(Closed):
     """Who asked, and for whom."""
 
-    username: Annotated[_Username, Field(description="The requester's name as the API server authenticated it.")]
-    key: Annotated[str, Field(min_length=1, max_length=16_384, description="What tells this requester from others.")]
+    username: Annotated[
+        _Username, Field(description="The requester's name as the API server authenticated it.")
+    ]
+    key: Annotated[
+        str,
+        Field(
+            min_length=1, max_length=16_384, description="What tells this requester from others."
+        ),
+    ]
     agents: Annotated[
-        tuple[_Name, ...], Field(max_length=64, description="The AgentIdentities that matched.", json_schema_extra=ATOMIC)
+        tuple[_Name, ...],
+        Field(
+            max_length=64, description="The AgentIdentities that matched.", json_schema_extra=ATOMIC
+        ),
     ] = ()
     sponsors: Annotated[
         tuple[_Username, ...],
-        Field(max_length=256, description="The people who run these agents; their signatures do not count.", json_schema_extra=ATOMIC),
+        Field(
+            max_length=256,
+            description="The people who run these agents; their signatures do not count.",
+            json_schema_extra=ATOMIC,
+        ),
     ] = ()
 
 
@@ -98,16 +152,28 @@ class ChangeRequestSpec(Closed):
     """The change that was refused. Immutable, since people sign it."""
 
     cluster: ClusterModel
-    operation: Annotated[Literal["CREATE", "UPDATE", "DELETE"], Field(description="What was asked for.")]
+    operation: Annotated[
+        Literal["CREATE", "UPDATE", "DELETE"], Field(description="What was asked for.")
+    ]
     target: TargetModel
     change: ChangeModel = ChangeModel()
     losses: LossesModel = LossesModel()
     requester: RequesterModel
     environments: Annotated[
-        tuple[_Name, ...], Field(max_length=256, description="The environments that hold the change back.", json_schema_extra=ATOMIC)
+        tuple[_Name, ...],
+        Field(
+            max_length=256,
+            description="The environments that hold the change back.",
+            json_schema_extra=ATOMIC,
+        ),
     ] = ()
     required: Annotated[StrictInt, Field(ge=1, le=21, description="How many people must sign.")]
-    round: Annotated[StrictInt, Field(ge=1, le=2_147_483_647, description="Counts how often the same change was asked for.")]
+    round: Annotated[
+        StrictInt,
+        Field(
+            ge=1, le=2_147_483_647, description="Counts how often the same change was asked for."
+        ),
+    ]
     expires_at: Annotated[Time, Field(description="Signatures count until then.")]
     statement: Annotated[
         str,
@@ -134,14 +200,26 @@ class ReviewModel(Closed):
     """
 
     at: Annotated[Time | None, Field(description="When the operator read it.")] = None
-    protected_from_people: Annotated[bool, Field(description="Whether one of the request's environments holds people back, too.")] = False
-    use: Annotated[Use, Field(description="The gravest way in which the target of a deletion is in use.")] = Use.UNKNOWN
-    in_use: Annotated[str, Field(max_length=1024, description="The same in words: pods, Services, hosts, mounts.")] = ""
+    protected_from_people: Annotated[
+        bool, Field(description="Whether one of the request's environments holds people back, too.")
+    ] = False
+    use: Annotated[
+        Use, Field(description="The gravest way in which the target of a deletion is in use.")
+    ] = Use.UNKNOWN
+    in_use: Annotated[
+        str, Field(max_length=1024, description="The same in words: pods, Services, hosts, mounts.")
+    ] = ""
     made_at: Annotated[Time | None, Field(description="When the target was created.")] = None
-    made_by: Annotated[str, Field(max_length=1024, description="Who created it, if the API server has noted that.")] = ""
+    made_by: Annotated[
+        str, Field(max_length=1024, description="Who created it, if the API server has noted that.")
+    ] = ""
     secrets: Annotated[
         tuple[_Name, ...],
-        Field(max_length=8, description="Some Secrets that the workloads of a namespace name.", json_schema_extra=ATOMIC),
+        Field(
+            max_length=8,
+            description="Some Secrets that the workloads of a namespace name.",
+            json_schema_extra=ATOMIC,
+        ),
     ] = ()
 
 
@@ -153,7 +231,11 @@ class ChangeRequestStatus(Status):
 
     impact: Annotated[
         dict[str, Count],
-        Field(default_factory=dict, max_length=64, description="The rebuildable objects that would be deleted with the target, by kind."),
+        Field(
+            default_factory=dict,
+            max_length=64,
+            description="The rebuildable objects that would be deleted with the target, by kind.",
+        ),
     ]
     losses: Annotated[
         tuple[Annotated[str, Field(max_length=1024)], ...],
@@ -173,17 +255,38 @@ class ChangeRequestStatus(Status):
     review: ReviewModel | None = None
     approvals: Annotated[
         tuple[SignatureModel, ...],
-        Field(max_length=64, description="The signatures that count now.", json_schema_extra=list_map("reviewer")),
+        Field(
+            max_length=64,
+            description="The signatures that count now.",
+            json_schema_extra=list_map("reviewer"),
+        ),
     ] = ()
     # A printer column shows the first entry of a list, so this is a text.
-    signed: Annotated[str, Field(max_length=1024, description="How many of the required people have signed, and who.")] = ""
+    signed: Annotated[
+        str,
+        Field(max_length=1024, description="How many of the required people have signed, and who."),
+    ] = ""
     eligible_reviewers: Annotated[
-        tuple[_Name, ...], Field(max_length=1024, description="The Reviewers whose signature would count.", json_schema_extra=ATOMIC)
+        tuple[_Name, ...],
+        Field(
+            max_length=1024,
+            description="The Reviewers whose signature would count.",
+            json_schema_extra=ATOMIC,
+        ),
     ] = ()
     confirmer: Annotated[
-        str, Field(max_length=253, description="The Reviewer who asked for this change, and who can let it through alone, by a touch.")
+        str,
+        Field(
+            max_length=253,
+            description="The Reviewer who asked for this change, and who can let it through alone, by a touch.",
+        ),
     ] = ""
-    message: Annotated[str, Field(max_length=4096, description="The state in one sentence, with the reviewer's comment.")] = ""
+    message: Annotated[
+        str,
+        Field(
+            max_length=4096, description="The state in one sentence, with the reviewer's comment."
+        ),
+    ] = ""
     # The default is true until the operator has written a status.
     outcome: Annotated[Outcome, Field(description="The state.")] = Outcome.PENDING
 
@@ -204,11 +307,15 @@ CHANGE_REQUEST = Kind(
         Column("Resource", ".spec.target.resource", "The kind of its target."),
         Column("Namespace", ".spec.target.namespace", "The target's namespace."),
         Column("Target", ".spec.target.name", "The target's name."),
-        Column("Volumes", ".spec.losses.volumes", "How many volumes would be deleted.", type="integer"),
+        Column(
+            "Volumes", ".spec.losses.volumes", "How many volumes would be deleted.", type="integer"
+        ),
         Column("Requester", ".spec.requester.username", "Who asked."),
         Column("Sponsors", ".spec.requester.sponsors", "Who runs the agent, and cannot sign."),
         Column("Expires", ".spec.expiresAt", "Until when signatures count."),
-        Column("Round", ".spec.round", "How often the same was asked for.", type="integer", wide=True),
+        Column(
+            "Round", ".spec.round", "How often the same was asked for.", type="integer", wide=True
+        ),
         Column("Message", ".status.message", "The state in one sentence.", wide=True),
         Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
     ),
@@ -220,8 +327,16 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
     meta, spec = read(CHANGE_REQUEST, ChangeRequestSpec, obj)
     target, requester = spec.target, spec.requester
     notes = strings(obj, "metadata", "annotations")
-    replicas = int(noted) if re.fullmatch("[0-9]{1,10}", noted := notes.get(ANNOTATION_REPLICAS, "")) else None
-    ended = items(obj, "status", "conditions") if text(obj, "status", "outcome") == Outcome.EXPIRED else ()
+    replicas = (
+        int(noted)
+        if re.fullmatch("[0-9]{1,10}", noted := notes.get(ANNOTATION_REPLICAS, ""))
+        else None
+    )
+    ended = (
+        items(obj, "status", "conditions")
+        if text(obj, "status", "outcome") == Outcome.EXPIRED
+        else ()
+    )
     settled = next((each for each in ended if text(each, "type") == "Settled"), None)
     return ChangeRequest(
         meta=meta,
@@ -237,7 +352,9 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         ),
         change=Change(spec.change.old, spec.change.new, spec.change.lines, replicas),
         losses=Losses(spec.losses.volumes, spec.losses.load_balancers),
-        requester=Requester(requester.username, requester.key, requester.agents, requester.sponsors),
+        requester=Requester(
+            requester.username, requester.key, requester.agents, requester.sponsors
+        ),
         environments=spec.environments,
         required=spec.required,
         round=spec.round,
@@ -255,8 +372,16 @@ def render_change_request(request: ChangeRequest) -> dict[str, Any]:
     """The whole object as the API server takes it at creation; what is absent is left out."""
     target, requester = request.target, request.requester
     notes = {
-        **({ANNOTATION_REPLICAS: str(request.change.replicas)} if request.change.replicas is not None else {}),
-        **({ANNOTATION_SPONSORS: "\n".join(request.sponsor_logins)} if request.sponsor_logins else {}),
+        **(
+            {ANNOTATION_REPLICAS: str(request.change.replicas)}
+            if request.change.replicas is not None
+            else {}
+        ),
+        **(
+            {ANNOTATION_SPONSORS: "\n".join(request.sponsor_logins)}
+            if request.sponsor_logins
+            else {}
+        ),
     }
     return {
         "apiVersion": API_VERSION,
@@ -279,8 +404,16 @@ def render_change_request(request: ChangeRequest) -> dict[str, Any]:
                 **({"lines": list(request.change.lines)} if request.change.lines else {}),
             },
             "losses": {
-                **({"volumes": request.losses.volumes} if request.losses.volumes is not None else {}),
-                **({"loadBalancers": request.losses.load_balancers} if request.losses.load_balancers is not None else {}),
+                **(
+                    {"volumes": request.losses.volumes}
+                    if request.losses.volumes is not None
+                    else {}
+                ),
+                **(
+                    {"loadBalancers": request.losses.load_balancers}
+                    if request.losses.load_balancers is not None
+                    else {}
+                ),
             },
             "requester": {
                 "username": requester.username,

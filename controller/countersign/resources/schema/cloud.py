@@ -5,7 +5,14 @@ from typing import Annotated
 from pydantic import Field
 
 from countersign.resources.cloud import ROLE_FORMS, USE_WITHIN, CloudAccount
-from countersign.resources.schema.base import CLOUD_ROLE, Closed, Duration, NamespaceName, ObjectName, StrictBool
+from countersign.resources.schema.base import (
+    CLOUD_ROLE,
+    Closed,
+    Duration,
+    NamespaceName,
+    ObjectName,
+    StrictBool,
+)
 
 
 class CloudAccountModel(Closed):
@@ -13,13 +20,39 @@ class CloudAccountModel(Closed):
 
     namespace: Annotated[NamespaceName, Field(description="The namespace of the ServiceAccount.")]
     name: Annotated[ObjectName, Field(description="The name of the ServiceAccount.")]
-    role: Annotated[str, Field(max_length=256, pattern=CLOUD_ROLE, description=f"Who it is there: {ROLE_FORMS}.")]
-    audience: Annotated[str, Field(min_length=1, max_length=256, description="The audience that the cloud expects in a token.")]
-    session: Annotated[Duration, Field(description="The longest session that the cloud gives for a token. Reviewers rely on it.")]
-    use_within: Annotated[Duration | None, Field(description="How long signatures buy new tokens. Left out: 1h.")] = None
-    unsigned: Annotated[StrictBool | None, Field(description="Nobody has to sign. Only for a role that can delete nothing.")] = None
+    role: Annotated[
+        str,
+        Field(max_length=256, pattern=CLOUD_ROLE, description=f"Who it is there: {ROLE_FORMS}."),
+    ]
+    audience: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=256,
+            description="The audience that the cloud expects in a token.",
+        ),
+    ]
+    session: Annotated[
+        Duration,
+        Field(
+            description="The longest session that the cloud gives for a token. Reviewers rely on it."
+        ),
+    ]
+    use_within: Annotated[
+        Duration | None, Field(description="How long signatures buy new tokens. Left out: 1h.")
+    ] = None
+    unsigned: Annotated[
+        StrictBool | None,
+        Field(description="Nobody has to sign. Only for a role that can delete nothing."),
+    ] = None
 
     def account(self) -> CloudAccount:
         return CloudAccount(
-            self.namespace, self.name, self.role, self.audience, self.session, self.use_within or USE_WITHIN, bool(self.unsigned)
+            self.namespace,
+            self.name,
+            self.role,
+            self.audience,
+            self.session,
+            self.use_within or USE_WITHIN,
+            bool(self.unsigned),
         )

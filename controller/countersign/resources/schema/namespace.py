@@ -12,7 +12,13 @@ def parse_namespace(obj: JsonObject) -> Namespace:
     """Raises WireError."""
     meta = read_meta(obj, "namespaces")
     owners = frozenset(text(owner, "uid") for owner in items(obj, "metadata", "ownerReferences"))
-    return Namespace(meta, strings(obj, "metadata", "labels"), strings(obj, "metadata", "annotations"), digest_deleted(obj), owners)
+    return Namespace(
+        meta,
+        strings(obj, "metadata", "labels"),
+        strings(obj, "metadata", "annotations"),
+        digest_deleted(obj),
+        owners,
+    )
 
 
 def parse_meta(obj: JsonObject) -> Meta:

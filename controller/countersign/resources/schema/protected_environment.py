@@ -59,9 +59,13 @@ class RequirementModel(Closed):
     """One condition on a label."""
 
     key: Annotated[_LabelKey, Field(description="The label.")]
-    operator: Annotated[Literal["In", "NotIn", "Exists", "DoesNotExist"], Field(description="How its value is compared.")]
+    operator: Annotated[
+        Literal["In", "NotIn", "Exists", "DoesNotExist"],
+        Field(description="How its value is compared."),
+    ]
     values: Annotated[
-        tuple[_LabelValue, ...], Field(max_length=64, description="For In and NotIn: the values.", json_schema_extra=ATOMIC)
+        tuple[_LabelValue, ...],
+        Field(max_length=64, description="For In and NotIn: the values.", json_schema_extra=ATOMIC),
     ] = ()
 
 
@@ -80,15 +84,25 @@ class SelectorModel(Closed):
 
     match_labels: Annotated[
         dict[str, _LabelValue],
-        Field(default_factory=dict, max_length=32, description="Labels that a namespace must have, with these values."),
+        Field(
+            default_factory=dict,
+            max_length=32,
+            description="Labels that a namespace must have, with these values.",
+        ),
     ]
     match_expressions: Annotated[
         tuple[Annotated[RequirementModel, Field(json_schema_extra=_REQUIREMENT_RULES)], ...],
-        Field(max_length=32, description="Further conditions on labels; all must hold.", json_schema_extra=ATOMIC),
+        Field(
+            max_length=32,
+            description="Further conditions on labels; all must hold.",
+            json_schema_extra=ATOMIC,
+        ),
     ] = ()
 
     def selector(self) -> Selector:
-        expressions = tuple(Requirement(each.key, each.operator, each.values) for each in self.match_expressions)
+        expressions = tuple(
+            Requirement(each.key, each.operator, each.values) for each in self.match_expressions
+        )
         return Selector(self.match_labels, expressions)
 
 
@@ -97,7 +111,10 @@ class NamespacesModel(Closed):
 
     selector: Annotated[
         SelectorModel,
-        Field(description="By their labels; left out: every namespace.", json_schema_extra={"x-kubernetes-map-type": "atomic"}),
+        Field(
+            description="By their labels; left out: every namespace.",
+            json_schema_extra={"x-kubernetes-map-type": "atomic"},
+        ),
     ] = SelectorModel()
     exclude: Annotated[
         tuple[NamespaceName, ...],
@@ -111,11 +128,16 @@ class ApprovalRulesModel(Closed):
     required: Annotated[StrictInt, Field(ge=1, le=20, description="How many people must sign.")] = 1
     teams: Annotated[
         tuple[Team, ...],
-        Field(max_length=64, description="Only members of one of these teams count; left out: every Reviewer.", json_schema_extra=SET),
+        Field(
+            max_length=64,
+            description="Only members of one of these teams count; left out: every Reviewer.",
+            json_schema_extra=SET,
+        ),
     ] = ()
-    hardware_keys_only: Annotated[StrictBool, Field(description="Only accept signatures by hardware keys (sk-) that somebody touched.")] = (
-        False
-    )
+    hardware_keys_only: Annotated[
+        StrictBool,
+        Field(description="Only accept signatures by hardware keys (sk-) that somebody touched."),
+    ] = False
     use_within: Annotated[
         Duration,
         Field(
@@ -131,8 +153,18 @@ class ApprovalRulesModel(Closed):
 class ResourceModel(Closed):
     """A kind of resource, by API group and plural name."""
 
-    group: Annotated[str, Field(max_length=253, pattern=API_GROUP, description='The API group; "" is the core group.')]
-    resource: Annotated[str, Field(min_length=1, max_length=63, pattern=PLURAL, description="Plural name; no subresource.")]
+    group: Annotated[
+        str,
+        Field(
+            max_length=253, pattern=API_GROUP, description='The API group; "" is the core group.'
+        ),
+    ]
+    resource: Annotated[
+        str,
+        Field(
+            min_length=1, max_length=63, pattern=PLURAL, description="Plural name; no subresource."
+        ),
+    ]
 
 
 Incident = Annotated[str, Field(min_length=1, max_length=32, pattern=DNS_LABEL)]
@@ -141,9 +173,13 @@ Incident = Annotated[str, Field(min_length=1, max_length=32, pattern=DNS_LABEL)]
 class GlassModel(Closed):
     """An announcement that people need no signatures for an hour."""
 
-    since: Annotated[Time, Field(alias="from", description="When it begins. It ends after one hour.")]
+    since: Annotated[
+        Time, Field(alias="from", description="When it begins. It ends after one hour.")
+    ]
     by: Annotated[Username, Field(description="Your own username.")]
-    why: Annotated[str, Field(min_length=10, max_length=500, description="Why, for everybody to read.")]
+    why: Annotated[
+        str, Field(min_length=10, max_length=500, description="Why, for everybody to read.")
+    ]
 
     def glass(self) -> Glass:
         return Glass(self.since, self.by, self.why)
@@ -156,7 +192,10 @@ class LockdownModel(Closed):
     """
 
     incident: Annotated[
-        Incident, Field(description="To end the lockdown, people write this into spec.lockdownLifted after they have investigated.")
+        Incident,
+        Field(
+            description="To end the lockdown, people write this into spec.lockdownLifted after they have investigated."
+        ),
     ]
     since: Annotated[Time, Field(description="When the tampering was noticed.")]
     guard: Annotated[str, Field(max_length=300, description="Which guard.")]
@@ -169,9 +208,10 @@ class LockdownModel(Closed):
 class ProtectedEnvironmentSpec(Closed):
     """What is protected, from whom, by how many signatures."""
 
-    namespaces: Annotated[NamespacesModel, Field(description="The namespaces of the environment; left out: every namespace.")] = (
-        NamespacesModel()
-    )
+    namespaces: Annotated[
+        NamespacesModel,
+        Field(description="The namespaces of the environment; left out: every namespace."),
+    ] = NamespacesModel()
     protect_from: Annotated[
         ProtectFrom,
         Field(
@@ -202,9 +242,14 @@ class ProtectedEnvironmentSpec(Closed):
         ),
     ] = None  # no default: it would change stored environments, and so the acts that people have signed for
     mode: Annotated[
-        Mode, Field(description="Audit allows everything and records what it would refuse. Going back from Enforce is a guarded change.")
+        Mode,
+        Field(
+            description="Audit allows everything and records what it would refuse. Going back from Enforce is a guarded change."
+        ),
     ] = Mode.ENFORCE
-    approvals: Annotated[ApprovalRulesModel, Field(description="Who must sign, and how long that holds.")] = ApprovalRulesModel()
+    approvals: Annotated[
+        ApprovalRulesModel, Field(description="Who must sign, and how long that holds.")
+    ] = ApprovalRulesModel()
     people_confirm: Annotated[
         StrictBool | None,
         Field(
@@ -259,7 +304,9 @@ class ProtectedEnvironmentSpec(Closed):
     ] = ()
     when_agents_can_impersonate: Annotated[
         Literal["Report", "Widen"] | None,
-        Field(description="Has no effect. Set protectFrom to also hold back the people and accounts that an agent could impersonate."),
+        Field(
+            description="Has no effect. Set protectFrom to also hold back the people and accounts that an agent could impersonate."
+        ),
     ] = None
 
 
@@ -270,7 +317,10 @@ class ProtectedEnvironmentStatus(Status):
     """
 
     lockdown: Annotated[
-        LockdownModel | None, Field(description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}: the last one, lifted or not.")
+        LockdownModel | None,
+        Field(
+            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}: the last one, lifted or not."
+        ),
     ] = None
     stronger_accounts: Annotated[
         tuple[Annotated[str, Field(max_length=1000)], ...],
@@ -312,14 +362,34 @@ PROTECTED_ENVIRONMENT = Kind(
     columns=(
         Column("Protect-From", ".spec.protectFrom", "Who is held back."),
         Column("Mode", ".spec.mode", "Whether requests are refused, or only recorded."),
-        Column("Required", ".spec.approvals.required", "How many people must sign.", type="integer"),
-        Column("Teams", ".spec.approvals.teams", "Whose signatures count."),
-        Column("In-Force", '.status.conditions[?(@.type=="InForce")].status', "Whether the API server asks the webhook, and gets answers."),
-        Column("Use-Within", ".spec.approvals.useWithin", "How long signatures may be used.", wide=True),
-        Column("Own-Work", ".spec.ownWork", "How long people and agents may delete what they created themselves.", wide=True),
-        Column("Registration", ".spec.registration", "Whether Reviewers may still register freely.", wide=True),
         Column(
-            "Satisfiable", '.status.conditions[?(@.type=="Satisfiable")].status', "Whether enough people are registered who could sign."
+            "Required", ".spec.approvals.required", "How many people must sign.", type="integer"
+        ),
+        Column("Teams", ".spec.approvals.teams", "Whose signatures count."),
+        Column(
+            "In-Force",
+            '.status.conditions[?(@.type=="InForce")].status',
+            "Whether the API server asks the webhook, and gets answers.",
+        ),
+        Column(
+            "Use-Within", ".spec.approvals.useWithin", "How long signatures may be used.", wide=True
+        ),
+        Column(
+            "Own-Work",
+            ".spec.ownWork",
+            "How long people and agents may delete what they created themselves.",
+            wide=True,
+        ),
+        Column(
+            "Registration",
+            ".spec.registration",
+            "Whether Reviewers may still register freely.",
+            wide=True,
+        ),
+        Column(
+            "Satisfiable",
+            '.status.conditions[?(@.type=="Satisfiable")].status',
+            "Whether enough people are registered who could sign.",
         ),
         Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
     ),

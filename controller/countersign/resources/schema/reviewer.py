@@ -5,7 +5,21 @@ from typing import Annotated, Final
 from pydantic import Field
 
 from countersign.kube.document import JsonObject
-from countersign.resources.schema.base import ONE_LINE, SET, WORD, Closed, Column, Kind, Status, Team, Time, Username, list_map, read, rule
+from countersign.resources.schema.base import (
+    ONE_LINE,
+    SET,
+    WORD,
+    Closed,
+    Column,
+    Kind,
+    Status,
+    Team,
+    Time,
+    Username,
+    list_map,
+    read,
+    rule,
+)
 from countersign.resources.types import Reviewer, ReviewerKey
 
 MOST_KEYS: Final = 16
@@ -15,7 +29,8 @@ _MOST_KEYS_IN_ALL: Final = 64
 _TOO_MANY: Final = f"add {MOST_KEYS} keys at most in one change, so that who signs for them can read each; add the others after it"
 _FEW_NEW_KEYS: Final = {
     "x-kubernetes-validations": [
-        rule(f"oldSelf.hasValue() || size(self) <= {MOST_KEYS}", _TOO_MANY) | {"optionalOldSelf": True},
+        rule(f"oldSelf.hasValue() || size(self) <= {MOST_KEYS}", _TOO_MANY)
+        | {"optionalOldSelf": True},
         # By itself, since the API server cannot bound the cost of what is optional.
         rule(
             f"self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= {MOST_KEYS}",
@@ -63,7 +78,11 @@ class ReviewerSpec(Closed):
     ]
     teams: Annotated[
         tuple[Team, ...],
-        Field(max_length=64, description="The teams this person signs for, as named in environments.", json_schema_extra=SET),
+        Field(
+            max_length=64,
+            description="The teams this person signs for, as named in environments.",
+            json_schema_extra=SET,
+        ),
     ] = ()
     keys: Annotated[
         tuple[KeyModel, ...],
@@ -88,7 +107,10 @@ class ReviewerSpec(Closed):
 class ReviewerStatus(Status):
     """What the operator has seen of this person's keys."""
 
-    last_signed: Annotated[Time | None, Field(description="When this person last approved, rejected or confirmed something.")] = None
+    last_signed: Annotated[
+        Time | None,
+        Field(description="When this person last approved, rejected or confirmed something."),
+    ] = None
 
 
 REVIEWER = Kind(
@@ -102,8 +124,16 @@ REVIEWER = Kind(
         Column("Usernames", ".spec.usernames", "Who this person is to the API server."),
         Column("Teams", ".spec.teams", "The teams this person signs for."),
         Column("Key", ".spec.keys[0].name", "Name of the first key."),
-        Column("Key-Expires", ".spec.keys[0].notAfter", "Until when the first key counts.", wide=True),
-        Column("Last-Signed", ".status.lastSigned", "When this person last signed something.", type="date", wide=True),
+        Column(
+            "Key-Expires", ".spec.keys[0].notAfter", "Until when the first key counts.", wide=True
+        ),
+        Column(
+            "Last-Signed",
+            ".status.lastSigned",
+            "When this person last signed something.",
+            type="date",
+            wide=True,
+        ),
         Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
     ),
 )
@@ -113,6 +143,7 @@ def parse_reviewer(obj: JsonObject) -> Reviewer:
     """Raises WireError."""
     meta, spec = read(REVIEWER, ReviewerSpec, obj)
     keys, confirming = (
-        tuple(ReviewerKey(key.name, key.public_key, key.not_after) for key in each) for each in (spec.keys, spec.confirming_keys)
+        tuple(ReviewerKey(key.name, key.public_key, key.not_after) for key in each)
+        for each in (spec.keys, spec.confirming_keys)
     )
     return Reviewer(meta, spec.usernames, spec.teams, keys, confirming)

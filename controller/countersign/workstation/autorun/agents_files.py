@@ -14,12 +14,20 @@ from countersign.workstation.autorun.settings import Settings
 from countersign.workstation.autorun.tools import TOOLS, exports
 
 
-def login_entry(command: str, agent: str, context: str, place: JsonObject, more: Sequence[str]) -> Json:
+def login_entry(
+    command: str, agent: str, context: str, place: JsonObject, more: Sequence[str]
+) -> Json:
     return {
         "exec": {
             "apiVersion": EXEC_API,
             "command": command,
-            "args": ["agent-login", agent, f"--context={context}", f"--server={text(place, 'cluster', 'server')}", *more],
+            "args": [
+                "agent-login",
+                agent,
+                f"--context={context}",
+                f"--server={text(place, 'cluster', 'server')}",
+                *more,
+            ],
             "interactiveMode": "Never",
             "installHint": f"Countersign's plugin is missing here. Tell the person you work for. {PAGE}",
         }

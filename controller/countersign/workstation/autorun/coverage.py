@@ -10,7 +10,14 @@ from typing import NamedTuple
 from countersign.kube.document import text
 from countersign.kube.errors import CountersignError
 from countersign.workstation.autorun.credential import is_agent_login
-from countersign.workstation.autorun.places import KUBECONFIG, MANAGED, PAGE, is_agents, own_folder, short
+from countersign.workstation.autorun.places import (
+    KUBECONFIG,
+    MANAGED,
+    PAGE,
+    is_agents,
+    own_folder,
+    short,
+)
 from countersign.workstation.autorun.plan import Plan, Record, content, recorded
 from countersign.workstation.autorun.settings import Settings
 from countersign.workstation.autorun.tools import CODEX, GEMINI, TOOLS, Tool, others_here
@@ -45,11 +52,20 @@ def coverage() -> Iterator[Coverage]:
             except CountersignError as error:
                 yield Coverage(f"{tool.name}: not covered. {error}", _again(record))
     if is_wrapped:
-        yield Coverage(f"{', '.join(others) or 'Other tools'}: covered in the context {', '.join(record.wrapped)}, by the wrapped login.")
+        yield Coverage(
+            f"{', '.join(others) or 'Other tools'}: covered in the context {', '.join(record.wrapped)}, by the wrapped login."
+        )
         if record.unwrapped:
-            yield Coverage(f"They act as you in the context {', '.join(record.unwrapped)}.", f"{PAGE}#other-tools")
+            yield Coverage(
+                f"They act as you in the context {', '.join(record.unwrapped)}.",
+                f"{PAGE}#other-tools",
+            )
     elif others:
-        remedy = _again(record) if record.wrapped else f"{_again(record)} --wrap-login (read first: {PAGE}#other-tools)"
+        remedy = (
+            _again(record)
+            if record.wrapped
+            else f"{_again(record)} --wrap-login (read first: {PAGE}#other-tools)"
+        )
         yield Coverage(f"{', '.join(others)}: not covered. Commands from there act as you.", remedy)
 
 
@@ -57,7 +73,9 @@ def warnings() -> list[str]:
     """For the start of any command: clouds' login commands overwrite contexts without a word."""
     try:
         record = recorded()
-        return [f"{fault} Repair it: {_again(record)}" for fault in (*faults(record), *_spoiled(record))]
+        return [
+            f"{fault} Repair it: {_again(record)}" for fault in (*faults(record), *_spoiled(record))
+        ]
     except CountersignError:
         return []  # `doctor` says it
 
@@ -79,12 +97,24 @@ def _spoiled(record: Record) -> Iterator[str]:
     if not record.servers:
         return
     own = Kubeconfigs(Plan(), [str(own_folder() / KUBECONFIG)])
-    places = {name for name, (_, place) in own.named("cluster").items() if text(place, "server") in record.servers}
-    programs = {name: text(user, "exec", "command") for name, (_, user) in own.named("user").items() if is_agent_login(user)}
+    places = {
+        name
+        for name, (_, place) in own.named("cluster").items()
+        if text(place, "server") in record.servers
+    }
+    programs = {
+        name: text(user, "exec", "command")
+        for name, (_, user) in own.named("user").items()
+        if is_agent_login(user)
+    }
     for name, (_, context) in own.named("context").items():
         if text(context, "cluster") in places and text(context, "user") not in programs:
             yield f"The agent's kubeconfig has another login in the context {name}, so tools may act as you there."
-    yield from (f"Tools get no login, since {each} is missing." for each in set(programs.values()) if not Path(each).exists())
+    yield from (
+        f"Tools get no login, since {each} is missing."
+        for each in set(programs.values())
+        if not Path(each).exists()
+    )
 
 
 def _again(record: Record) -> str:
@@ -103,10 +133,15 @@ def _named(tool: Tool) -> tuple[Settings, str]:
 def _of(tool: Tool, record: Record) -> Coverage:
     settings, named = _named(tool)
     if not is_agents(named):
-        return Coverage(f"{tool.name}: not covered. Its commands {f'use {named}' if named else 'act as you'}.", _again(record))
+        return Coverage(
+            f"{tool.name}: not covered. Its commands {f'use {named}' if named else 'act as you'}.",
+            _again(record),
+        )
     config = content(Path(named))
     if not config:
-        return Coverage(f"{tool.name}: no login, since {short(Path(named))} is missing.", _again(record))
+        return Coverage(
+            f"{tool.name}: no login, since {short(Path(named))} is missing.", _again(record)
+        )
     if tool is CODEX:  # a company's settings do not know the person's MCP servers
         settings = Settings(tool.file(), content(tool.file()) or "")
     if gap := tool.gap(settings):

@@ -101,13 +101,21 @@ def fetch(wanted: Wanted) -> tuple[str, Json]:
     except KubectlError as error:
         if "getting credentials" in error.answer:
             raise NoLoginError(_LOG_IN) from None
-        if "forbidden" in error.answer.lower() or "not found" in error.answer or "resource type" in error.answer:
+        if (
+            "forbidden" in error.answer.lower()
+            or "not found" in error.answer
+            or "resource type" in error.answer
+        ):
             raise NoLoginError(f"The cluster gives no token for this agent. {_SET_UP}") from None
         if "connect" in error.answer:
-            raise NoLoginError("The cluster cannot be reached. Retry; if it persists, tell the person you work for.") from None
+            raise NoLoginError(
+                "The cluster cannot be reached. Retry; if it persists, tell the person you work for."
+            ) from None
         raise NoLoginError(_LOG_IN) from None
     except CountersignError:
-        raise NoLoginError(f"The cluster does not know this agent, or its login has lost its mark. {_SET_UP}") from None
+        raise NoLoginError(
+            f"The cluster does not know this agent, or its login has lost its mark. {_SET_UP}"
+        ) from None
     except (OSError, ValueError):
         raise NoLoginError(_LOG_IN) from None
 
@@ -116,7 +124,9 @@ def _fetch(wanted: Wanted) -> tuple[str, Json]:
     person = _Unseen(wanted.kubeconfigs, f"--context={_context(wanted)}")
     agent = wanted.agent
     if wanted.each:
-        agent = personal_agent(agent, text(person.read("auth", "whoami"), "status", "userInfo", "username"))
+        agent = personal_agent(
+            agent, text(person.read("auth", "whoami"), "status", "userInfo", "username")
+        )
     identity = identity_of(person, agent)
     if account := account_in(identity):
         token, ends = new_token(person, agent, account)
@@ -131,10 +141,16 @@ def _context(wanted: Wanted) -> str:
     """
     config = _Unseen(wanted.kubeconfigs).read("config", "view")
     places = {
-        text(each, "name") for each in items(config, "clusters") if text(each, "cluster", "server").rstrip("/") == wanted.server.rstrip("/")
+        text(each, "name")
+        for each in items(config, "clusters")
+        if text(each, "cluster", "server").rstrip("/") == wanted.server.rstrip("/")
     }
     # They would start us again.
-    ours = {text(each, "name") for each in items(config, "users") if is_agent_login(mapping(each, "user"))}
+    ours = {
+        text(each, "name")
+        for each in items(config, "users")
+        if is_agent_login(mapping(each, "user"))
+    }
     names = [
         text(each, "name")
         for each in items(config, "contexts")
@@ -142,7 +158,9 @@ def _context(wanted: Wanted) -> str:
     ]
     if not names:
         raise NoLoginError(f"No context for this cluster was found. {_LOG_IN}")
-    return next(name for name in (wanted.context, text(config, "current-context"), *names) if name in names)
+    return next(
+        name for name in (wanted.context, text(config, "current-context"), *names) if name in names
+    )
 
 
 def is_agent_login(user: JsonObject) -> bool:
@@ -165,7 +183,9 @@ def _marked(person: _Unseen) -> Json:
     own = current_context(person)
     user = mapping((items(own, "users") or [{}])[0], "user")
     status = {
-        "token": Path(user["tokenFile"]).read_text().strip() if "tokenFile" in user else text(user, "token"),
+        "token": Path(user["tokenFile"]).read_text().strip()
+        if "tokenFile" in user
+        else text(user, "token"),
         "clientCertificateData": b64decode(text(user, "client-certificate-data")).decode(),
         "clientKeyData": b64decode(text(user, "client-key-data")).decode(),
     }
@@ -176,8 +196,20 @@ def _marked(person: _Unseen) -> Json:
     if any(status.values()):
         return {key: value for key, value in status.items() if value}
     place = mapping(items(own, "clusters")[0], "cluster")
-    config = {each["name"]: each["extension"] for each in items(place, "extensions")}.get("client.authentication.k8s.io/exec")
-    spec = {"interactive": False, **({"cluster": {**place, "config": config}} if program.get("provideClusterInfo") else {})}
+    config = {each["name"]: each["extension"] for each in items(place, "extensions")}.get(
+        "client.authentication.k8s.io/exec"
+    )
+    spec = {
+        "interactive": False,
+        **({"cluster": {**place, "config": config}} if program.get("provideClusterInfo") else {}),
+    }
     variables = {each["name"]: each["value"] for each in items(program, "env")}
-    variables["KUBERNETES_EXEC_INFO"] = json.dumps({"apiVersion": program["apiVersion"], "kind": "ExecCredential", "spec": spec})
-    return dict(mapping(json.loads(person.output([program["command"], *items(program, "args")], variables)), "status"))
+    variables["KUBERNETES_EXEC_INFO"] = json.dumps(
+        {"apiVersion": program["apiVersion"], "kind": "ExecCredential", "spec": spec}
+    )
+    return dict(
+        mapping(
+            json.loads(person.output([program["command"], *items(program, "args")], variables)),
+            "status",
+        )
+    )

@@ -46,10 +46,16 @@ def _put(text: str, brace: int, keys: Sequence[str], value: str | None) -> str:
     # Of two, parsers take the last.
     found = next((each for each in reversed(members) if each.name == keys[0]), None)
     if found is None:
-        return text if value is None else _put(_with(text, brace, members, keys[0]), brace, keys, value)
+        return (
+            text
+            if value is None
+            else _put(_with(text, brace, members, keys[0]), brace, keys, value)
+        )
     if keys[1:]:
         text = _put(text, found.value, keys[1:], value)
-        return _put(text, brace, keys[:1], None) if re.match(r"\{\s*\}", text[found.value :]) else text
+        return (
+            _put(text, brace, keys[:1], None) if re.match(r"\{\s*\}", text[found.value :]) else text
+        )
     if value is not None:
         return text[: found.value] + json.dumps(value, ensure_ascii=False) + text[found.end :]
     return _without(text, found)

@@ -27,7 +27,9 @@ def plugin() -> str:
 
 
 def is_agents(kubeconfig: str) -> bool:
-    return os.path.realpath(kubeconfig) in (os.path.realpath(folder / KUBECONFIG) for folder in (own_folder(), MANAGED))
+    return os.path.realpath(kubeconfig) in (
+        os.path.realpath(folder / KUBECONFIG) for folder in (own_folder(), MANAGED)
+    )
 
 
 def short(path: Path) -> str:

@@ -49,9 +49,16 @@ def recorded() -> Record:
     file = own_folder() / RECORD
     try:
         stored = json.loads(content(file) or "{}")
-        return Record(**{**stored, "edits": {name: Edit(**edit) for name, edit in stored.get("edits", {}).items()}})
+        return Record(
+            **{
+                **stored,
+                "edits": {name: Edit(**edit) for name, edit in stored.get("edits", {}).items()},
+            }
+        )
     except (ValueError, TypeError, AttributeError):
-        raise CountersignError(f"{short(file)} is damaged, or a newer plugin wrote it. Delete it, then run autorun again.") from None
+        raise CountersignError(
+            f"{short(file)} is damaged, or a newer plugin wrote it. Delete it, then run autorun again."
+        ) from None
 
 
 def content(file: Path) -> str | None:
@@ -89,7 +96,11 @@ class Plan:
     def changes(self) -> dict[Path, list[str]]:
         """In an order in which no setting ever names a missing file of ours."""
         files = [file for file, text in self._wanted.items() if text != self._found[file]]
-        files.sort(key=lambda file: 0 if file.parent != own_folder() else 1 if self._wanted[file] is None else -1)
+        files.sort(
+            key=lambda file: (
+                0 if file.parent != own_folder() else 1 if self._wanted[file] is None else -1
+            )
+        )
         return {file: self._told[file] for file in files}
 
     def apply(self) -> None:
@@ -97,7 +108,9 @@ class Plan:
         with ExitStack() as back:
             for file in self.changes():
                 if content(file) != self._found[file]:
-                    raise CountersignError(f"Another program has just changed {short(file)}. Nothing was changed: run this again.")
+                    raise CountersignError(
+                        f"Another program has just changed {short(file)}. Nothing was changed: run this again."
+                    )
                 try:
                     _store(file, self._wanted[file])
                 except OSError as error:

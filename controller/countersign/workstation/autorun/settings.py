@@ -17,7 +17,8 @@ from countersign.workstation.autorun.places import short
 _Changes = Mapping[tuple[str, ...], str | None]
 _BOM: Final = "\ufeff"
 _VARIABLE: Final = re.compile(
-    r"""^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*('[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?:[^#\n]*[^#\s])?).*\n?""", re.MULTILINE
+    r"""^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*('[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?:[^#\n]*[^#\s])?).*\n?""",
+    re.MULTILINE,
 )
 
 
@@ -33,7 +34,9 @@ class Settings:
         found = self._parsed
         for depth, key in enumerate(keys):
             if not isinstance(found, dict):
-                raise self._unreadable(f"{'.'.join(keys[:depth]) or 'the file'} must hold names with values")
+                raise self._unreadable(
+                    f"{'.'.join(keys[:depth]) or 'the file'} must hold names with values"
+                )
             if key not in found:
                 return None
             found = found[key]
@@ -48,12 +51,18 @@ class Settings:
             text = _put_toml(text, values)
         else:
             for keys, value in values.items():
-                text = (json_text.put if self.file.suffix == ".json" else _put_variable)(text, keys, value)
-        changed = Settings(self.file, (_BOM if self.text.startswith(_BOM) else "") + text.replace("\n", end))
+                text = (json_text.put if self.file.suffix == ".json" else _put_variable)(
+                    text, keys, value
+                )
+        changed = Settings(
+            self.file, (_BOM if self.text.startswith(_BOM) else "") + text.replace("\n", end)
+        )
         is_rest_kept = reduce(_rest, values, changed.get(())) == reduce(_rest, values, self.get(()))
         for keys, value in values.items():
             if changed.get(keys) != value or not is_rest_kept:
-                raise self._unreadable(f"{'.'.join(keys)} is written twice, or in a form that cannot be changed safely")
+                raise self._unreadable(
+                    f"{'.'.join(keys)} is written twice, or in a form that cannot be changed safely"
+                )
         return changed
 
     @cached_property
@@ -62,12 +71,16 @@ class Settings:
         if "\0" in text:
             raise self._unreadable("it is not saved as UTF-8")
         try:
-            return {".json": json_text.parse, ".toml": _toml}.get(self.file.suffix, _variables)(text)
+            return {".json": json_text.parse, ".toml": _toml}.get(self.file.suffix, _variables)(
+                text
+            )
         except ValueError as error:
             raise self._unreadable(str(error)) from None
 
     def _unreadable(self, why: str) -> CountersignError:
-        return CountersignError(f"{short(self.file)}: {why}. Correct the file, then run this again.")
+        return CountersignError(
+            f"{short(self.file)}: {why}. Correct the file, then run this again."
+        )
 
 
 def _rest(values: dict[str, Any], keys: Sequence[str]) -> dict[str, Any]:
@@ -102,7 +115,10 @@ def _put_toml(text: str, values: _Changes) -> str:
 
 
 def _variables(text: str) -> Any:
-    return {name: value[1:-1] if value.startswith(("'", '"', "`")) else value for name, value in _VARIABLE.findall(text)}
+    return {
+        name: value[1:-1] if value.startswith(("'", '"', "`")) else value
+        for name, value in _VARIABLE.findall(text)
+    }
 
 
 def _put_variable(text: str, keys: Sequence[str], value: str | None) -> str:

@@ -37,7 +37,12 @@ class Answer:
     askers: dict[str, float] = field(default_factory=dict)
 
 
-def answer(wanted: Wanted, asker: str, fetch: Callable[[Wanted], tuple[str, Json]], now: Callable[[], float]) -> tuple[Answer, bool]:
+def answer(
+    wanted: Wanted,
+    asker: str,
+    fetch: Callable[[Wanted], tuple[str, Json]],
+    now: Callable[[], float],
+) -> tuple[Answer, bool]:
     """The answer, and whether this process has just got the same one.
 
     Of many that ask at once, one fetches.
@@ -51,7 +56,9 @@ def answer(wanted: Wanted, asker: str, fetch: Callable[[Wanted], tuple[str, Json
             known = Answer(**json.loads(file.read() if file else ""))
         askers = {each: at for each, at in known.askers.items() if now() - at < _MOMENT}
         told = known.failure
-        if not known.since <= now() < known.until or (asker in askers and now() - known.since > _MOMENT):
+        if not known.since <= now() < known.until or (
+            asker in askers and now() - known.since > _MOMENT
+        ):
             known = _fetched(wanted, fetch, now)
         known.askers = {**askers, asker: now()}
         if file:
@@ -66,12 +73,18 @@ def forget() -> None:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _fetched(wanted: Wanted, fetch: Callable[[Wanted], tuple[str, Json]], now: Callable[[], float]) -> Answer:
+def _fetched(
+    wanted: Wanted, fetch: Callable[[Wanted], tuple[str, Json]], now: Callable[[], float]
+) -> Answer:
     try:
         agent, status = fetch(wanted)
     except NoLoginError as error:
         return Answer(wanted.agent, {}, str(error), now(), now() + _MOMENT)
-    ends = parse_time(status["expirationTimestamp"]).timestamp() if status.get("expirationTimestamp") else float("inf")
+    ends = (
+        parse_time(status["expirationTimestamp"]).timestamp()
+        if status.get("expirationTimestamp")
+        else float("inf")
+    )
     return Answer(agent, status, "", now(), min(ends - _MARGIN, now() + _LONGEST))
 
 
@@ -91,7 +104,11 @@ def _locked(name: str) -> Iterator[IO[bytes] | None]:
         try:
             folder.mkdir(0o700, exist_ok=True)
             found = folder.lstat()
-            if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.getuid() or found.st_mode & 0o077:
+            if (
+                not stat.S_ISDIR(found.st_mode)
+                or found.st_uid != os.getuid()
+                or found.st_mode & 0o077
+            ):
                 continue
             handle = os.open(folder / name, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600)
         except OSError:

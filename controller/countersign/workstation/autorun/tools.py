@@ -54,7 +54,11 @@ class Tool:
         company = self.managed.get(sys.platform)
         # A company may have put our lines into any of these.
         if company and company.parent.suffix == ".d":
-            return [*sorted(company.parent.glob("*.json"), reverse=True), company.parent.with_suffix(".json"), self.file()]
+            return [
+                *sorted(company.parent.glob("*.json"), reverse=True),
+                company.parent.with_suffix(".json"),
+                self.file(),
+            ]
         return [company, self.file()] if company else [self.file()]
 
 
@@ -84,7 +88,11 @@ def _claude_more(settings: Settings, folder: Path) -> Values:
     profile. A person's own file stays.
     """
     named = _env_file(settings)
-    return {} if named.name and not _is_ours(named) and settings.file == CLAUDE.file() else {_ENV_FILE: str(folder / EXPORTS)}
+    return (
+        {}
+        if named.name and not _is_ours(named) and settings.file == CLAUDE.file()
+        else {_ENV_FILE: str(folder / EXPORTS)}
+    )
 
 
 def _claude_gap(settings: Settings) -> str:
@@ -98,18 +106,32 @@ def _claude_gap(settings: Settings) -> str:
 
 def _mcp_servers(settings: Settings) -> list[str]:
     """Those that Codex starts itself. They get neither its environment nor that of its commands."""
-    return [name for name in mapping(settings.get(()), "mcp_servers") if settings.get(("mcp_servers", name, "command"))]
+    return [
+        name
+        for name in mapping(settings.get(()), "mcp_servers")
+        if settings.get(("mcp_servers", name, "command"))
+    ]
 
 
 def _codex_more(settings: Settings, folder: Path) -> Values:
-    return {keys: value for name in _mcp_servers(settings) for keys, value in _naming(("mcp_servers", name, "env"), folder).items()}
+    return {
+        keys: value
+        for name in _mcp_servers(settings)
+        for keys, value in _naming(("mcp_servers", name, "env"), folder).items()
+    }
 
 
 def _codex_gap(settings: Settings) -> str:
     only = settings.get((_POLICY, "include_only"))
-    if only and not all(any(fnmatchcase(name, str(pattern).upper()) for pattern in only) for name in _VARIABLES):
+    if only and not all(
+        any(fnmatchcase(name, str(pattern).upper()) for pattern in only) for name in _VARIABLES
+    ):
         return f'include_only in {short(settings.file)} lacks "KUBE*"'
-    left = [name for name in _mcp_servers(settings) if not is_agents(str(settings.get(("mcp_servers", name, "env", "KUBECONFIG"))))]
+    left = [
+        name
+        for name in _mcp_servers(settings)
+        if not is_agents(str(settings.get(("mcp_servers", name, "env", "KUBECONFIG"))))
+    ]
     return f"its MCP server {', '.join(left)} has your login" if left else ""
 
 
@@ -122,7 +144,9 @@ CLAUDE: Final[Tool] = Tool(
     _claude_more,
     {
         "linux": Path("/etc/claude-code/managed-settings.d/countersign.json"),
-        "darwin": Path("/Library/Application Support/ClaudeCode/managed-settings.d/countersign.json"),
+        "darwin": Path(
+            "/Library/Application Support/ClaudeCode/managed-settings.d/countersign.json"
+        ),
     },
 )
 CODEX: Final = Tool(
@@ -139,7 +163,9 @@ GEMINI: Final = Tool(
     "gemini",
     lambda: _folder("GEMINI_CLI_HOME", "") / ".gemini/.env",
     (),
-    lambda _settings: "it has your login where your shell sets KUBECONFIG, and in projects with their own .env",
+    lambda _settings: (
+        "it has your login where your shell sets KUBECONFIG, and in projects with their own .env"
+    ),
 )
 TOOLS: Final = (CLAUDE, CODEX, GEMINI)
 
@@ -160,4 +186,8 @@ _WITHOUT_SETTING: Final = {
 
 def others_here() -> list[str]:
     """Tools that only their signs give away, if they have a folder in the person's home."""
-    return [name for name, folders in _WITHOUT_SETTING.items() if any(any(Path.home().glob(each)) for each in folders.split())]
+    return [
+        name
+        for name, folders in _WITHOUT_SETTING.items()
+        if any(any(Path.home().glob(each)) for each in folders.split())
+    ]

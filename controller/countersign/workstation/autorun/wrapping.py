@@ -32,7 +32,9 @@ _OLD_NAME, _OLD_COMMAND = 3, 6  # places in the arguments of sh
 
 
 def script(agent: str, kubeconfigs: Sequence[str]) -> str:
-    login = shlex.join([plugin(), "agent-login", agent, *(f"--from={file}" for file in kubeconfigs)])
+    login = shlex.join(
+        [plugin(), "agent-login", agent, *(f"--from={file}" for file in kubeconfigs)]
+    )
     return f"""\
 # Written by kubectl countersign autorun --wrap-login: {PAGE}
 {shell_function()}
@@ -65,7 +67,9 @@ def _inside(user: JsonObject) -> tuple[str, Json] | None:
     if _START not in arguments[:2]:
         return None
     command, *rest = arguments[_OLD_COMMAND:]
-    return arguments[_OLD_NAME], {"exec": {**user["exec"], "command": command, "args": rest or None}}
+    return arguments[_OLD_NAME], {
+        "exec": {**user["exec"], "command": command, "args": rest or None}
+    }
 
 
 def obstacle(user: JsonObject) -> str:
@@ -90,16 +94,24 @@ class Kubeconfigs:
     def __init__(self, plan: Plan, files: Sequence[str]) -> None:
         self._plan = plan
         paths = dict.fromkeys(Path(file).resolve() for file in files)
-        self.files: dict[Path, Json] = {file: json.loads(_view(found, "json")) for file in paths if (found := plan.read(file))}
+        self.files: dict[Path, Json] = {
+            file: json.loads(_view(found, "json")) for file in paths if (found := plan.read(file))
+        }
 
     def named(self, kind: str) -> dict[str, tuple[Path, Json]]:
         """Each cluster, context or user with its file. The first of a name counts."""
-        return {each["name"]: (file, each[kind]) for file, config in reversed(self.files.items()) for each in items(config, f"{kind}s")}
+        return {
+            each["name"]: (file, each[kind])
+            for file, config in reversed(self.files.items())
+            for each in items(config, f"{kind}s")
+        }
 
     def save(self, file: Path, told: Sequence[str]) -> None:
         # Of several files, Python's client takes the last current-context, even the empty one that
         # kubectl adds.
-        written = _view(json.dumps(self.files[file]), "yaml").replace('\ncurrent-context: ""\n', "\n")
+        written = _view(json.dumps(self.files[file]), "yaml").replace(
+            '\ncurrent-context: ""\n', "\n"
+        )
         self._plan.write(file, written, [*told, "kubectl writes this file, and drops comments"])
 
 
@@ -128,19 +140,29 @@ def wrap(plan: Plan, record: Record, sources: Mapping[str, Context]) -> None:
             continue
         # One entry may serve several clusters, and a token only one.
         new = context["user"] = f"{_PREFIX}{old}@{context['cluster']}"
-        told.setdefault(file, []).extend([f"- context {name}: user {old}", f"+ context {name}: user {new}"])
+        told.setdefault(file, []).extend(
+            [f"- context {name}: user {old}", f"+ context {name}: user {new}"]
+        )
         if new not in own.named("user"):
             _try(record, old, user, source)
             # Beside the old entry: it may hold a secret, and the context's file may be shared.
-            own.files[home]["users"].append({"name": new, "user": wrapper(old, user, source, own_folder() / SCRIPT)})
-            told.setdefault(home, []).append(f"+ user {new}: {SCRIPT}, then {text(user, 'exec', 'command')}")
+            own.files[home]["users"].append(
+                {"name": new, "user": wrapper(old, user, source, own_folder() / SCRIPT)}
+            )
+            told.setdefault(home, []).append(
+                f"+ user {new}: {SCRIPT}, then {text(user, 'exec', 'command')}"
+            )
         record.wrapped.append(name)
     if not told:
         raise CountersignError(
             f"No context can be wrapped safely: {', '.join(record.unwrapped)}. Nothing was changed.\n"
             f"Leave out --wrap-login, and start the other tools with `run`: {PAGE}#other-tools"
         )
-    plan.write(own_folder() / SCRIPT, script(record.agent, record.kubeconfigs), ["+ looks at who has started a command"])
+    plan.write(
+        own_folder() / SCRIPT,
+        script(record.agent, record.kubeconfigs),
+        ["+ looks at who has started a command"],
+    )
     for file, lines in told.items():
         before = plan.read(file)
         own.save(file, lines)
@@ -153,7 +175,8 @@ def _check_kuberc() -> None:
     """
     kuberc = content(Path(os.environ.get("KUBERC") or Path.home() / ".kube/kuberc")) or ""
     if any(
-        "credentialPluginPolicy" in line and "AllowAll" not in line for line in (each.partition("#")[0] for each in kuberc.splitlines())
+        "credentialPluginPolicy" in line and "AllowAll" not in line
+        for line in (each.partition("#")[0] for each in kuberc.splitlines())
     ):
         raise CountersignError(
             "Your kuberc limits login programs, and allowing sh would allow all. Nothing was changed: leave out --wrap-login."
@@ -167,35 +190,56 @@ def _try(record: Record, name: str, user: JsonObject, source: Context) -> None:
         file.write_text(script(record.agent, record.kubeconfigs))
 
         def seen(entry: JsonObject) -> tuple[str, set[str]]:
-            write_private(config, kubeconfig(record.agent, [Context(source.name, source.place, "", entry)]))
+            write_private(
+                config, kubeconfig(record.agent, [Context(source.name, source.place, "", entry)])
+            )
             try:
-                who = mapping(Kubectl([f"--kubeconfig={config}"]).read("auth", "whoami"), "status", "userInfo")
+                who = mapping(
+                    Kubectl([f"--kubeconfig={config}"]).read("auth", "whoami"), "status", "userInfo"
+                )
             except KubectlError as error:
-                raise CountersignError(f"The login {name} failed in the trial, so nothing was changed: {error}") from None
+                raise CountersignError(
+                    f"The login {name} failed in the trial, so nothing was changed: {error}"
+                ) from None
             return text(who, "username"), set(items(who, "groups"))
 
         new = wrapper(name, user, source, file)
         signs = [{"name": "AI_AGENT", "value": "trial"}, {"name": PERSON, "value": "0"}]
         by_tool = {"exec": {**new["exec"], "env": [*items(new, "exec", "env"), *signs]}}
         if seen(user) != seen(new) or seen(source.user) != seen(by_tool):
-            raise CountersignError(f"Wrapped, the login {name} would act as somebody else. Nothing was changed: leave out --wrap-login.")
+            raise CountersignError(
+                f"Wrapped, the login {name} would act as somebody else. Nothing was changed: leave out --wrap-login."
+            )
 
 
 def unwrap(plan: Plan, record: Record, files: Sequence[str]) -> None:
     """Gives each context its old entry. Raises CountersignError."""
     files = [*record.kubeconfigs, *files]
-    edits = {Path(name): record.edits.pop(name) for name, edit in list(record.edits.items()) if not edit.values}
+    edits = {
+        Path(name): record.edits.pop(name)
+        for name, edit in list(record.edits.items())
+        if not edit.values
+    }
     if not any(_PREFIX in (plan.read(Path(file).resolve()) or "") for file in files):
         return
     own = Kubeconfigs(plan, files)
-    wrappers = {name: found for name, (_, user) in own.named("user").items() if (found := _inside(user))}
-    used = {text(each, "context", "user") for config in own.files.values() for each in items(config, "contexts")}
+    wrappers = {
+        name: found for name, (_, user) in own.named("user").items() if (found := _inside(user))
+    }
+    used = {
+        text(each, "context", "user")
+        for config in own.files.values()
+        for each in items(config, "contexts")
+    }
     for file, config in own.files.items():
         told = []
         for each in items(config, "contexts"):
             if (name := text(each, "context", "user")) in wrappers:
                 each["context"]["user"] = wrappers[name][0]
-                told += [f"- context {each['name']}: user {name}", f"+ context {each['name']}: user {wrappers[name][0]}"]
+                told += [
+                    f"- context {each['name']}: user {name}",
+                    f"+ context {each['name']}: user {wrappers[name][0]}",
+                ]
         for each in [each for each in items(config, "users") if each["name"] in wrappers]:
             name, user = wrappers[each["name"]]
             config["users"].remove(each)
@@ -215,7 +259,11 @@ def faults(record: Record) -> Iterator[str]:
         return
     if shell_function() not in (content(own_folder() / SCRIPT) or ""):
         yield f"The script {SCRIPT} is missing, or from another version of the plugin."
-    if all(edit.digest == digest(content(Path(name))) for name, edit in record.edits.items() if not edit.values):
+    if all(
+        edit.digest == digest(content(Path(name)))
+        for name, edit in record.edits.items()
+        if not edit.values
+    ):
         return
     own = Kubeconfigs(Plan(), record.kubeconfigs)
     users = {name: user for name, (_, user) in own.named("user").items()}
