@@ -12,7 +12,7 @@ from typing import Final
 from countersign.alerts.address_book import Address, each_recipient
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import JsonObject, strings
-from countersign.kube.owner import Owner
+from countersign.kube.owner import ChartRole
 
 KNOWN_SECRET: Final = "countersign-notified"  # noqa: S105  # the name of an object
 
@@ -20,7 +20,7 @@ KNOWN_SECRET: Final = "countersign-notified"  # noqa: S105  # the name of an obj
 class KnownAddresses:
     """A Secret that only the operator reads and writes."""
 
-    def __init__(self, api: Api, owner: Owner, *, namespace: str) -> None:
+    def __init__(self, api: Api, owner: ChartRole, *, namespace: str) -> None:
         self._api = api
         self._owner = owner
         self._secrets = f"/api/v1/namespaces/{namespace}/secrets"

@@ -32,7 +32,7 @@ _RENEWED_BEFORE: Final = timedelta(days=30)
 
 
 class OwnAuthority:
-    """The `CertificateMaker`. `name`: the host name with which the API server calls the webhook."""
+    """`name`: the host name with which the API server calls the webhook."""
 
     def __init__(
         self, api: Api, *, namespace: str, name: str, life: timedelta = AUTHORITY_LIFE
@@ -43,6 +43,10 @@ class OwnAuthority:
         self._life = life
 
     async def renewed(self, now: datetime, references: Sequence[JsonObject]) -> JsonObject:
+        """The webhook's Secret, renewed if its certificate is missing, invalid or ends soon.
+
+        `references` own it. Raises ApiError.
+        """
         authority = await self._authority(now, references)
         secret = await self._read(SECRET)
         try:

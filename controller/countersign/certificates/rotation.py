@@ -13,27 +13,18 @@ An invalid certificate in the Secret changes nothing.
 """
 
 import logging
-from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 from typing import Final, Protocol
 
 from cryptography import x509
 
 from countersign.alerts.messages import Condition
+from countersign.certificates.authority import OwnAuthority
 from countersign.certificates.trust import trusted
 from countersign.certificates.validity import SECRET, Pair, UnusableError, bundle, verified
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import JsonObject
-from countersign.kube.owner import Owner
+from countersign.kube.owner import ChartRole
 from countersign.resources.types import ProtectedEnvironment
-
-
-class CertificateMaker(Protocol):
-    async def renewed(self, now: datetime, references: Sequence[JsonObject]) -> JsonObject:
-        """The webhook's Secret, renewed if its certificate is missing, invalid or ends soon.
-
-        `references` own it. Raises ApiError.
-        """
 
 
 class CertificateMeter(Protocol):
@@ -59,8 +50,8 @@ class Rollover:
         self,
         api: Api,
         clock: Clock,
-        owner: Owner,
-        maker: CertificateMaker | None,
+        owner: ChartRole,
+        maker: OwnAuthority | None,
         meter: CertificateMeter,
         *,
         namespace: str,

@@ -14,8 +14,9 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import aclosing
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
+from countersign.cluster_state.store import ClusterStore
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, GoneError
 from countersign.kube.document import JsonObject, mapping, text
@@ -230,21 +231,10 @@ class Informer:
         self._heard[path] = self._clock.monotonic()
 
 
-class Store(Protocol):
-    """Remembers objects of our kinds and namespaces (cluster_state/store.py)."""
-
-    def plurals(self) -> Collection[str]: ...
-
-    def apply(self, plural: str, event: str, document: JsonObject) -> bool:
-        """Take an event. Returns whether the store needs all namespaces again."""
-
-    def snapshot(self) -> Snapshot: ...
-
-
 class WatchedState:
     """The `State` port: what the store remembers, while its watches are fresh."""
 
-    def __init__(self, watches: Informer, store: Store, *, whole: bool = False) -> None:
+    def __init__(self, watches: Informer, store: ClusterStore, *, whole: bool = False) -> None:
         """`whole`: there is no snapshot while the store lacks a label of namespaces that an
         environment selects by. The webhook does not need this, since it looks live before it allows
         a request.

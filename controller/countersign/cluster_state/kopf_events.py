@@ -10,28 +10,16 @@ import asyncio
 import logging
 import ssl
 import threading
-from collections.abc import Collection
 from pathlib import Path
-from typing import Any, Final, Protocol, cast
+from typing import Any, Final, cast
 
 import kopf
 
-from countersign.kube.document import JsonObject
+from countersign.cluster_state.informer import Informer
 from countersign.kube.trust import with_older_authorities
 from countersign.resources.names import GROUP
 
 _SOON: Final = 0.05  # seconds
-
-
-class Hearers(Protocol):
-    """Receives the events of collections, by their API paths (cluster_state/informer.py)."""
-
-    brought: Collection[str]
-
-    @property
-    def listed(self) -> Collection[str]: ...
-
-    def heard(self, path: str, event: str, document: JsonObject) -> None: ...
 
 
 class _Login(kopf.ConnectionInfo):
@@ -43,9 +31,9 @@ class KopfEvents:
     """`run` until cancelled. `identity` names this process in kopf's log."""
 
     def __init__(
-        self, hearers: Hearers, *, api_server: str, ca_file: Path, token_file: Path, identity: str
+        self, watches: Informer, *, api_server: str, ca_file: Path, token_file: Path, identity: str
     ) -> None:
-        self._hearers = hearers
+        self._watches = watches
         self._api_server = api_server
         self._ca_file = ca_file
         self._token_file = token_file
@@ -57,7 +45,7 @@ class KopfEvents:
         It would handle the signals in the main thread, and it cancels every task of its loop when
         it ends.
         """
-        while not set(self._hearers.brought) <= set(self._hearers.listed):  # noqa: ASYNC110  # kopf only finds the kinds that exist when it starts
+        while not set(self._watches.brought) <= set(self._watches.listed):  # noqa: ASYNC110  # kopf only finds the kinds that exist when it starts
             await asyncio.sleep(_SOON)
         stop = threading.Event()
         try:
@@ -92,10 +80,10 @@ class KopfEvents:
 
         async def hand_on(*, event: Any, param: Any = None, **_: Any) -> None:
             loop.call_soon_threadsafe(
-                self._hearers.heard, param, event["type"] or "MODIFIED", event["object"]
+                self._watches.heard, param, event["type"] or "MODIFIED", event["object"]
             )
 
-        for path in self._hearers.brought:
+        for path in self._watches.brought:
             group, version, plural = [
                 "",
                 *path.removeprefix("/api/").removeprefix("/apis/").split("/"),

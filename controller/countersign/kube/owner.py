@@ -3,7 +3,7 @@
 Uninstalling deletes it, and the garbage collector the rest.
 """
 
-from typing import Final, Protocol
+from typing import Final
 
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import Json, JsonObject, text
@@ -23,13 +23,6 @@ def owner_reference(uid: str) -> Json:
         "name": OWNER,
         "uid": uid,
     }
-
-
-class Owner(Protocol):
-    async def references(self) -> list[JsonObject]:
-        """The ownerReferences for objects of the operator; empty while Countersign is being
-        uninstalled. Raises ApiError.
-        """
 
 
 _PATH = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER}"

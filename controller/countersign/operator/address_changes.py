@@ -7,7 +7,6 @@ import asyncio
 import logging
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Protocol
 
 from countersign.alerts.address_book import Address, AddressBook, parse_book, read_folder
 from countersign.alerts.known_addresses import KnownAddresses
@@ -16,14 +15,11 @@ from countersign.alerts.outbox import Delivery, Outbox
 from countersign.alerts.wording import added, removed
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
+from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
 from countersign.resources.types import Target
 
 _log = logging.getLogger(__name__)
-
-
-class Meter(Protocol):
-    def addresses_failing(self, number: int) -> None: ...
 
 
 class AddressChanges:
@@ -36,7 +32,7 @@ class AddressChanges:
         outbox: Outbox,
         known: KnownAddresses,
         notices: Notices,
-        meter: Meter,
+        meter: UpkeepMetrics,
         *,
         folder: Path,
     ) -> None:

@@ -7,13 +7,14 @@ operator also finds changes that happened while it was not running.
 import logging
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from typing import Final, Protocol
+from typing import Final
 
 from countersign.alerts.messages import Notice, Notices
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
 from countersign.operator import lost_protection
 from countersign.operator.lost_protection import Left, Membership, SeenSettings, Weakened
+from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, GROUP, VERSION
 from countersign.resources.types import Mode, Namespace, Target
 
@@ -22,14 +23,8 @@ _log = logging.getLogger(__name__)
 _MOST: Final = 20  # namespaces that get an Event for one environment in one round
 
 
-class DriftMeter(Protocol):
-    def left(self, environment: str) -> None: ...
-
-    def weakened(self, kind: str) -> None: ...
-
-
 class Drift:
-    def __init__(self, api: Api, notices: Notices, meter: DriftMeter) -> None:
+    def __init__(self, api: Api, notices: Notices, meter: UpkeepMetrics) -> None:
         self._api = api
         self._notices = notices
         self._meter = meter

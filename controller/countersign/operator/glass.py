@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from datetime import datetime
-from typing import Final, Protocol
+from typing import Final
 
 from countersign.alerts.messages import Condition, News, Notice, Notices, record
 from countersign.alerts.wording import harmless
@@ -10,6 +10,7 @@ from countersign.audit.record import DecisionLog
 from countersign.decision.emergency import GLASS_LASTS, describe, glass_is_broken
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
+from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
 from countersign.resources.types import Glass, ProtectedEnvironment, Target
 
@@ -21,10 +22,6 @@ _TITLES: Final[Mapping[str, str]] = {
 _OBJECTING: Final = f"""kubectl patch protectedenvironments.{GROUP} {DEFAULT_ENVIRONMENT} --type=merge -p '{{"spec":{{"glass":null}}}}'"""
 
 
-class GlassMeter(Protocol):
-    def glass(self, is_broken: bool) -> None: ...
-
-
 class GlassWatch:
     """Compares each round with the previous one. A new process reports what it finds."""
 
@@ -33,7 +30,7 @@ class GlassWatch:
         clock: Clock,
         log: DecisionLog,
         notices: Notices,
-        meter: GlassMeter,
+        meter: UpkeepMetrics,
         everybody: Callable[[News], object],
     ) -> None:
         """`everybody` sends a message to all addresses, since people have only minutes to

@@ -77,16 +77,16 @@ _Loss = tuple[float, str, str]
 
 
 class ApiImpact:
-    """The `Impact` port."""
+    """Each method that reads the cluster raises CountersignError, except `review`."""
 
     def __init__(self, api: Api, live: LiveLook) -> None:
         self._api = api
         self._live = live
 
     async def count(self, target: Target) -> Mapping[str, int]:
-        """The number of objects of each kind. One small page is enough, since the API server
-        returns the number of the remaining objects (`remainingItemCount`, Kubernetes API concepts,
-        "Retrieving large results sets in chunks").
+        """The number of objects that go with a target and can be rebuilt, by kind.
+
+        One small page is enough, since the API server counts the rest (`remainingItemCount`).
         """
         if target.kind != NAMESPACES:
             return {}
@@ -99,7 +99,10 @@ class ApiImpact:
         return {kind: count for kind, count in zip(_COUNTED, counts, strict=True) if count}
 
     async def losses(self, target: Target) -> tuple[str, ...]:
-        """The largest first, so that an agent cannot hide a volume behind many new claims."""
+        """The data that would be lost for good, by name and size.
+
+        The largest comes first, so that an agent cannot hide a volume behind many new claims.
+        """
         fixed = fixed_losses(target)
         if fixed is not None:
             live = await self._live.target(target, timeout=_SECONDS) if fixed != Losses() else None

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, mapping, text
 from countersign.kube.errors import CountersignError
-from countersign.kube.owner import Owner
+from countersign.kube.owner import ChartRole
 
 DURATION: Final = 15.0
 RENEW_DEADLINE: Final = 10.0
@@ -47,7 +47,7 @@ class Lease:
     """
 
     def __init__(
-        self, api: Api, clock: Clock, owner: Owner, *, namespace: str, name: str, identity: str
+        self, api: Api, clock: Clock, owner: ChartRole, *, namespace: str, name: str, identity: str
     ) -> None:
         self._api = api
         self._clock = clock

@@ -6,10 +6,10 @@ use `decision/quorum.py`, so they agree.
 
 import asyncio
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Final, Protocol
+from typing import Final
 
 from countersign.alerts.messages import Notices, Statuses
 from countersign.cluster_state.views import LiveLook
@@ -20,6 +20,8 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError, UnableError
+from countersign.operator.impact import ApiImpact
+from countersign.operator.keeping import KeptDeletions
 from countersign.operator.request_status import (
     NOT_NEEDED,
     End,
@@ -36,53 +38,7 @@ from countersign.resources.digests import digest_deleted, digest_written
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.names import GROUP, VERSION
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.resources.types import Approval, ChangeRequest, Registration, Target
-
-
-class Impact(Protocol):
-    async def count(self, target: Target) -> Mapping[str, int]:
-        """The number of objects that would be deleted with a target and can be rebuilt, by kind.
-
-        Raises CountersignError.
-        """
-
-    async def losses(self, target: Target) -> Sequence[str]:
-        """The data that would be lost for good, by name and size.
-
-        The length of the list is limited. Raises CountersignError.
-        """
-
-    async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
-        """Whether the target is in use, who made it, and whether it is protected from people."""
-
-
-class Kept(Protocol):
-    """`planned` and `keep` return a sentence that says what is kept of a deletion.
-
-    Both raise CountersignError.
-    """
-
-    def has(self, request: ChangeRequest) -> bool:
-        """Whether the data of a deletion is kept now. Raises UnableError."""
-
-    def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
-        """Whether the history will see all that goes. Raises UnableError."""
-
-    async def planned(
-        self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
-    ) -> str: ...
-
-    async def keep(
-        self,
-        request: ChangeRequest,
-        signers: Sequence[str],
-        usable_until: datetime,
-        snapshot: Snapshot,
-        planned: str,
-        losses: Sequence[str],
-    ) -> str:
-        """Keep the data. The status says `Approved` only after this."""
-
+from countersign.resources.types import Approval, ChangeRequest, Registration
 
 _log = logging.getLogger(__name__)
 
@@ -139,8 +95,8 @@ class Lifecycle:
         live: LiveLook,
         *,
         statuses: Statuses,
-        impact: Impact,
-        kept: Kept,
+        impact: ApiImpact,
+        kept: KeptDeletions,
         notices: Notices,
         keeping: Keeping,
     ) -> None:

@@ -12,6 +12,7 @@ from typing import Final, Protocol
 from countersign.alerts.messages import Condition, Notice, Notices
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock, NotFoundError
+from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, HEARD, HEARTBEAT, VERSION
 from countersign.resources.types import Target
 
@@ -38,10 +39,6 @@ class Rehearsing(Protocol):
         """The warnings on a dry run that changes nothing. Raises ApiError."""
 
 
-class OutageMeter(Protocol):
-    def unreachable(self, is_out: bool) -> None: ...
-
-
 def _not_in_force(reason: str, message: str) -> Condition:
     return Condition("InForce", holds=False, reason=reason, message=message)
 
@@ -57,7 +54,7 @@ class Outage:
         api: Rehearsing,
         clock: Clock,
         notices: Notices,
-        meter: OutageMeter,
+        meter: UpkeepMetrics,
         *,
         namespace: str,
         wake: Callable[[], None],

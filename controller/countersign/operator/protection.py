@@ -15,6 +15,7 @@ from countersign.decision.registration import registration_is_closed
 from countersign.decision.setting_validation import able_to_sign
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
+from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.policies.last_reviewers import is_stuck
 from countersign.resources.levels import level_of
 from countersign.resources.names import (
@@ -57,11 +58,6 @@ class Certificates(Protocol):
 
         Raises ApiError.
         """
-
-
-class EnvironmentMeter(Protocol):
-    def satisfiable(self, environments: Mapping[str, bool]) -> None:
-        """Whether enough people could sign, by environment."""
 
 
 class AuthorizerFiles(Protocol):
@@ -228,7 +224,7 @@ class Protection:
         guards: Guards,
         statuses: Statuses,
         notices: Notices,
-        meter: EnvironmentMeter,
+        meter: UpkeepMetrics,
         in_force: Callable[[], Condition],
         authorizer: AuthorizerFiles | None = None,
     ) -> None:

@@ -6,25 +6,17 @@ On an error the API server denies.
 """
 
 from datetime import datetime
-from typing import Protocol
 
 from countersign.audit.record import DecisionLog, credential_of, shortened
 from countersign.cluster_state.views import State
 from countersign.decision.identify import Agent
 from countersign.decision.request import UserInfo
+from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
 from countersign.escalation.authorizer.rule import Access, Deny, Opinion, authorize
 from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 from countersign.kube.times import rfc3339
 from countersign.resources.names import EXTRA_QUESTION
-
-
-class AccessMetrics(Protocol):
-    def authorized(self, *, denied: bool, ground: str) -> None:
-        """An opinion was given."""
-
-    def questioned(self) -> None:
-        """An opinion was given to the operator's own question."""
 
 
 class Authorizing:
@@ -35,7 +27,7 @@ class Authorizing:
         state: State,
         clock: Clock,
         log: DecisionLog,
-        metrics: AccessMetrics,
+        metrics: AccessCounters,
         *,
         our_namespace: str,
     ) -> None:

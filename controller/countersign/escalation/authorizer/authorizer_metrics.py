@@ -4,8 +4,6 @@ from prometheus_client import CollectorRegistry, Counter
 
 
 class AccessCounters:
-    """The `AccessMetrics` ports of the service and of the entrypoint."""
-
     def __init__(self, registry: CollectorRegistry) -> None:
         self._opinions = Counter(
             "countersign_authorizer_opinions_total",
@@ -49,4 +47,5 @@ class AccessCounters:
         self._unreadable.labels(str(int(status))).inc()
 
     def failed(self, cause: str) -> None:
+        """There was no opinion: `unable` while the state is not known, `error` for an exception."""
         self._failed.labels(cause).inc()

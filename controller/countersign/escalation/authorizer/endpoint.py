@@ -12,8 +12,9 @@ from typing import Final, Protocol
 
 from countersign.decision.request import UserInfo
 from countersign.escalation.authorizer.access_review import decode, encode
+from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
 from countersign.escalation.authorizer.rule import Access, Opinion
-from countersign.http.posts import Answer, Counters, Reply
+from countersign.http.posts import Answer, Reply
 from countersign.kube.errors import UnableError
 
 PATH: Final = "/authorize"
@@ -26,14 +27,7 @@ class AccessService(Protocol):
         """Decide and record, without waiting. Raises UnableError."""
 
 
-class AuthorizeMetrics(Counters, Protocol):
-    """What the entrypoint counts; opinions are counted by the service."""
-
-    def failed(self, cause: str) -> None:
-        """There was no opinion: `unable` while the state is not known, `error` for an exception."""
-
-
-def authorizing(service: AccessService, metrics: AuthorizeMetrics) -> Answer:
+def authorizing(service: AccessService, metrics: AccessCounters) -> Answer:
     async def answer(body: bytes) -> Reply:
         user, access = decode(body)
         try:

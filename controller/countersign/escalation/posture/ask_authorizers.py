@@ -10,13 +10,11 @@ from countersign.resources.names import EXTRA_QUESTION
 
 
 class ApiAccess:
-    """The `Authorizers` port."""
-
     def __init__(self, api: Api) -> None:
         self._api = api
 
     async def allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """Raises ApiError."""
+        """The answer of all authorizers together. Raises ApiError."""
         return parse_answer(await self._api.create(PATH, render_review(user, request)))
 
 

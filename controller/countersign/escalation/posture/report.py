@@ -16,6 +16,7 @@ from countersign.alerts.messages import Condition, Notice, Notices, Report, Stat
 from countersign.cluster_state.views import State
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import (
     BORROWED,
     Posture,
@@ -24,7 +25,8 @@ from countersign.escalation.posture.assess import (
     bearers,
     questions,
 )
-from countersign.escalation.posture.rbac import Binding, PolicyRule, Rbac, RbacRequest, RoleRef
+from countersign.escalation.posture.rbac import Rbac, RbacRequest
+from countersign.escalation.posture.rights_book import RightsBook
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError
@@ -44,24 +46,6 @@ So a thousand agents do not keep the API server busy.
 """
 _LONGEST: Final = 1000
 _PLURAL: Final = "agentidentities"
-
-
-class Rights(Protocol):
-    @property
-    def version(self) -> int:
-        """Counts up with each change."""
-
-    @property
-    def fault(self) -> str:
-        """Why roles or bindings are not known."""
-
-    def known(self) -> tuple[Mapping[RoleRef, Sequence[PolicyRule]], Sequence[Binding]] | None:
-        """Roles and bindings as of now; None until all have been listed."""
-
-
-class Authorizers(Protocol):
-    async def allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """The answer of all authorizers together. Raises ApiError."""
 
 
 class PostureMeter(Protocol):
@@ -101,8 +85,8 @@ class Postures:
     def __init__(
         self,
         state: State,
-        rights: Rights,
-        access: Authorizers,
+        rights: RightsBook,
+        access: ApiAccess,
         told: Told,
         clock: Clock,
         terms: Callable[[Snapshot], PostureTerms],

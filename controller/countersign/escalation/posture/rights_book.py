@@ -20,13 +20,12 @@ _PATHS: Final = [path_of(plural) for plural in COLLECTIONS]
 
 
 class RightsBook:
-    """The `Rights` port."""
-
     def __init__(self, watches: Watches) -> None:
         self._watches = watches
         self._roles: dict[RoleRef, Sequence[PolicyRule]] = {}
         self._bindings: dict[tuple[str, str], Binding] = {}
         self.version = 0
+        """Counts up with each change."""
         for plural in COLLECTIONS:
             watches.follow(path_of(plural), partial(self._apply, plural))
 
@@ -55,9 +54,10 @@ class RightsBook:
             text(document, "metadata", "name"),
         )
         if event == "DELETED":
-            self._roles.pop(
-                RoleRef(namespace, name), None
-            ) if plural in ROLES else self._bindings.pop((namespace, name), None)
+            if plural in ROLES:
+                self._roles.pop(RoleRef(namespace, name), None)
+            else:
+                self._bindings.pop((namespace, name), None)
         elif plural in ROLES:
             ref, rules = parse_role(document)
             self._roles[ref] = rules

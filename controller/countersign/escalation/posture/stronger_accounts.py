@@ -8,10 +8,11 @@ from typing import Final
 from countersign.decision.identify import SERVICE_ACCOUNT, Directory
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import account_groups
 from countersign.escalation.posture.bypasses import Right
 from countersign.escalation.posture.rbac import ANY, RbacRequest
-from countersign.escalation.posture.report import Authorizers, Rights
+from countersign.escalation.posture.rights_book import RightsBook
 from countersign.escalation.posture.strength import (
     DIRECT,
     EVERY,
@@ -36,7 +37,7 @@ UNREADABLE: Final = Strength(
 class Strengths:
     """Computes the list again after each change of roles, bindings, identities or environments."""
 
-    def __init__(self, rights: Rights, our_namespace: str) -> None:
+    def __init__(self, rights: RightsBook, our_namespace: str) -> None:
         self._rights = rights
         self._our_namespace = our_namespace
         self._last: tuple[object, Strength] | None = None
@@ -81,7 +82,7 @@ class Strengths:
 class LiveStrengths:
     """The same for the webhook, which allows nothing from memory alone."""
 
-    def __init__(self, rights: Rights, authorizers: Authorizers) -> None:
+    def __init__(self, rights: RightsBook, authorizers: ApiAccess) -> None:
         self._rights = rights
         self._strengths = Strengths(rights, "")
         self._authorizers = authorizers
