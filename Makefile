@@ -75,7 +75,6 @@ docs: $(VENV)/.docs ## The documentation as a site in build/docs; SERVE=8000 sho
 
 generate: venv ## What is made from the models, from values.yaml and from the chart: CRDs, schema, pages, deploy/manifests
 	$(PY) -m tests.chart.reference
-	$(PY) -m tests.docs.jobs
 	$(PY) -m tests.chart.manifests
 	$(PY) -m tests.compatibility.offered
 	$(PY) -m tests.docs.reference

@@ -30,6 +30,10 @@ def families() -> set[str]:
     return {name for name, _ in _shown()}
 
 
+def helps() -> dict[str, str]:
+    return {name: family.documentation for name, family in _shown()}
+
+
 def silent_at_first() -> set[str]:
     """Counters that a new process does not show: their first rise is from nothing, which
     Prometheus' increase() does not see.

@@ -73,14 +73,18 @@ class Page:
         return _INLINE.findall(self.prose())
 
     def anchors(self) -> set[str]:
-        """As GitHub makes them from headings."""
         titles = [
             match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))
         ]
-        return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+        return {anchor(title) for title in titles}
 
     def commands(self) -> list[Command]:
         return [command for block in self.blocks("console") for command in commands_in(block)]
+
+
+def anchor(heading: str) -> str:
+    """As GitHub makes it."""
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
 def pages() -> list[Page]:

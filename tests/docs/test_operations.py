@@ -96,18 +96,3 @@ def test_no_runbook_looks_for_events_that_are_gone() -> None:
     runbooks = {part.splitlines()[0]: part for part in parts}
     assert late
     assert [name for name in late if "get events" in runbooks[name]] == []
-
-
-def test_the_table_has_each_alert_the_gravest_first() -> None:
-    rows = re.findall(
-        r"^\| \[(\w+)\]\(#(\w+)\) \| (\w+) \|",
-        page("docs/operations.md").section("Alerts").text,
-        re.MULTILINE,
-    )
-    assert {(name, name.lower(), severity) for name, _, severity in rows} == set(rows)
-    assert {name: severity for name, _, severity in rows} == {
-        rule["alert"]: rule["labels"]["severity"] for rule in RULES
-    }
-    assert [severity for *_, severity in rows] == sorted(
-        (severity for *_, severity in rows), key=["critical", "warning", "info"].index
-    )

@@ -1,4 +1,4 @@
-"""The generated pages say what the CRDs and the attacks say today."""
+"""The generated pages say what the code, the chart and the tests say today."""
 
 from tests.docs.pages import page
 from tests.docs.reference import generated

@@ -1,5 +1,5 @@
-"""docs/refused.md: each refusal that the code can say is quoted in one section, and each quote is
-what the code says.
+"""docs/refused.md: each refusal that the code can say has one section, and each quote is what the
+code says.
 
 Not held: what reviewers are told of their signatures, and what settings are not accepted. Each of
 these sentences names its own remedy.
@@ -7,187 +7,24 @@ these sentences names its own remedy.
 
 from __future__ import annotations
 
-import ast
 import inspect
 import re
-from collections.abc import Iterator
-from dataclasses import replace
-from types import ModuleType
 
-from countersign.decision import classify, decide, quorum, refusal, replicas, votes
+from countersign.decision import refusal
 from countersign.decision.answer import Answer
-from countersign.decision.emergency import glass_faults
-from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.limits import Full
-from countersign.decision.road import Closed
-from countersign.decision.setting_validation import check_environment
-from countersign.escalation.authorizer.rule import Access, Deny, authorize
-from countersign.operator.guards import guards
-from countersign.policies.objects import REVIEWS
-from countersign.resources.types import Glass
-from countersign.rules import accounts
-from countersign.rules.table import RULES
-from countersign.signatures import ssh_signature
-from countersign.tampering.stand_in import stand_ins
-from countersign.webhook import pipeline
 from tests.docs.pages import page
-from tests.policies import _hardened as hardened
-from tests.support.objects import (
-    HOUR,
-    KIRO,
-    NOW,
-    change_request,
-    environment,
-    person,
-    snapshot,
-    user,
-)
+from tests.docs.refusals import ANSWERS, INDEX, SAID, TO_REVIEWERS, says
 
 _, *SECTIONS = re.split(r"^### ", page("docs/refused.md").text, flags=re.MULTILINE)
-QUOTES = {text.partition("\n")[0]: re.findall(r"^> (.+)$", text, re.MULTILINE) for text in SECTIONS}
+QUOTES = {
+    heading: [*re.findall(r"^> (.+)$", text, re.MULTILINE), *INDEX.get(heading, ())]
+    for heading, _, text in (section.partition("\n") for section in SECTIONS)
+}
 """By heading."""
 LEAST = 20
 """Characters of a quote's own: a shorter one could speak for refusals that nobody has written
 about.
 """
-
-AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
-REQUEST = change_request()
-CASE = refusal.Case(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
-ANSWERS = {
-    refusal.pending: (
-        refusal.pending(CASE, REQUEST, None),
-        refusal.pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
-    ),
-    refusal.rejected: (refusal.rejected(CASE, REQUEST, "bob rejected it", NOW),),
-    refusal.road_closed: tuple(
-        map(
-            refusal.road_closed,
-            (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)),
-        )
-    ),
-    refusal.not_kept: (refusal.not_kept(CASE, REQUEST, ("pv-1",)),),
-    refusal.dry_run: (refusal.dry_run(CASE, 1, ""),),
-    refusal.limited: (refusal.limited(CASE, Full("kiro", 1, (REQUEST,))),),
-    refusal.locked: (refusal.locked(CASE, None),),
-    refusal.drops_claims: (refusal.drops_claims(CASE, "payments/ledger", ("data-0",)),),
-    refusal.no_target: (refusal.no_target(CASE),),
-    refusal.unable: (refusal.unable("its time was up."),),
-    refusal.invalid: (
-        refusal.invalid(
-            check_environment(environment(required=9), snapshot(), closed=True, now=NOW).errors
-        ),
-    ),
-}
-"""What each function says. `forbidden` and `unknown` say what their callers hand them."""
-
-
-def _said_by_the_webhook() -> Iterator[str]:
-    yield from (answer.message for answers in ANSWERS.values() for answer in answers)
-    yield from (
-        refusal.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide)
-    )
-    yield from (
-        refusal.unknown(why).message
-        for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", pipeline))
-    )
-    yield from (row.says for row in RULES)
-    returned = (
-        node.value
-        for node in ast.walk(ast.parse(inspect.getsource(accounts)))
-        if isinstance(node, ast.Return) and node.value
-    )
-    yield from (text for value in returned if (text := _text(value))[:1].isupper())
-    glass = replace(environment("payments"), glass=Glass(since=NOW, by="alice", why="x"))
-    yield from glass_faults(None, glass, Machine(KIRO, builtin=False), user(KIRO), NOW, HOUR)
-
-
-def _said_to_reviewers() -> Iterator[str]:
-    for module in (votes, quorum, replicas):
-        yield from _handed_to("ApprovalRefused", module)
-    for function in ("SignatureRefused", "_unsupported"):
-        yield from _handed_to(function, ssh_signature)
-
-
-def _handed_to(function: str, module: ModuleType) -> Iterator[str]:
-    """The sentences that a module's source hands to a function, directly or by a name.
-
-    `…` stands for what is filled in.
-    """
-    tree = ast.parse(inspect.getsource(module))
-    named = [
-        (ast.unparse(target), node.value)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.Assign)
-        for target in node.targets
-    ]
-    named += [
-        (ast.unparse(node.target), node.value)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.AnnAssign) and node.value
-    ]
-    for call in ast.walk(tree):
-        if isinstance(call, ast.Call) and ast.unparse(call.func).rpartition(".")[2] == function:
-            for argument in (*call.args, *(keyword.value for keyword in call.keywords)):
-                values = [value for name, value in named if name == ast.unparse(argument)] or [
-                    argument
-                ]
-                yield from (text for value in values if " " in (text := _text(value)))
-
-
-def _text(value: ast.expr) -> str:
-    if isinstance(value, ast.JoinedStr):
-        return "".join(_text(part) for part in value.values)
-    if isinstance(value, ast.Constant):
-        return value.value if isinstance(value.value, str) else ""
-    return "…" if isinstance(value, ast.FormattedValue) else ""
-
-
-def _said_by_policies() -> Iterator[str]:
-    """From Kubernetes 1.36 on, and before it: the remedies differ."""
-    for mutating in (True, False):
-        made = guards(
-            replace(hardened.SITE, mutating=mutating),
-            hardened.IDENTITIES,
-            (hardened.DEFAULT,),
-            (person("bob"),),
-        )
-        made = (*made, *stand_ins(made[-1]))
-        specs = {
-            guard.name: guard.body["spec"]
-            for guard in made
-            if guard.kind == "ValidatingAdmissionPolicy"
-        }
-        bindings = [
-            guard.body["spec"] for guard in made if guard.kind == "ValidatingAdmissionPolicyBinding"
-        ]
-        for name in {
-            each["policyName"] for each in bindings if "Deny" in each["validationActions"]
-        }:
-            yield from (
-                each.get("messageExpression", each["message"])
-                for each in specs[name]["validations"]
-            )
-
-
-def _said_by_the_api_server() -> Iterator[str]:
-    denied = authorize(Access("impersonate", "", "users"), AGENT, "countersign")
-    assert isinstance(denied, Deny)
-    yield denied.sentence
-    yield f'failed calling webhook "agents-0.kube-countersign.dev": failed to call webhook: Post "https://countersign-webhook{REVIEWS}"'
-    # To whom the policy jail holds: k8s.io/apimachinery pkg/api/errors/errors.go,
-    # NewGenericServerResponse.
-    yield "the server has received too many requests and has asked us to try again later"
-
-
-TO_REVIEWERS = frozenset(_said_to_reviewers())
-SAID = sorted(
-    {*_said_by_the_webhook(), *_said_by_policies(), *_said_by_the_api_server(), *TO_REVIEWERS}
-)
-
-
-def _says(message: str, quote: str) -> bool:
-    return re.search(".*".join(map(re.escape, quote.split("…"))), message, re.DOTALL) is not None
 
 
 def test_each_kind_of_answer_is_looked_at() -> None:
@@ -206,9 +43,7 @@ def test_each_kind_of_answer_is_looked_at() -> None:
 def test_each_refusal_has_one_section() -> None:
     found = {
         message: [
-            name
-            for name, quotes in QUOTES.items()
-            if any(_says(message, quote) for quote in quotes)
+            name for name, quotes in QUOTES.items() if any(says(message, quote) for quote in quotes)
         ]
         for message in SAID
     }
@@ -217,15 +52,10 @@ def test_each_refusal_has_one_section() -> None:
         for message, names in found.items()
         if len(names) != 1 and (names or message not in TO_REVIEWERS)
     }
-    assert wrong == {}, "quote it in exactly one section of docs/refused.md"
+    assert wrong == {}, "add it to exactly one section of tests/docs/refusal_index.yaml"
 
 
 def test_it_quotes_what_the_code_says() -> None:
     quotes = [(name, quote) for name, quotes in QUOTES.items() for quote in quotes]
-    assert [each for each in quotes if not any(_says(message, each[1]) for message in SAID)] == []
+    assert [each for each in quotes if not any(says(message, each[1]) for message in SAID)] == []
     assert [each for each in quotes if len(each[1].replace("…", "")) < LEAST] == []
-
-
-def test_the_page_of_rules_has_each_row() -> None:
-    table = page("docs/rules.md").text.partition("## The table for agents")[2].partition("\n#")[0]
-    assert re.findall(r"^\| `(\w+)`", table, re.MULTILINE) == [row.name for row in RULES]
