@@ -11,6 +11,7 @@ from countersign.audit.record import DecisionLog
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
 from countersign.kube.times import rfc3339
+from countersign.resources.names import GROUP, VERSION
 from countersign.resources.types import Meta, Target
 
 _log = logging.getLogger(__name__)
@@ -50,6 +51,13 @@ class Notice:
     reason: str
     message: str
     warning: bool = False
+
+
+def environment_notice(
+    name: str, uid: str, reason: str, message: str, *, warning: bool = True
+) -> Notice:
+    about = Target(GROUP, VERSION, "protectedenvironments", name, uid=uid)
+    return Notice("ProtectedEnvironment", about, reason, message, warning)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,16 +2,23 @@
 
 from collections import defaultdict
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any
 
 from countersign.alerts.fitting import fitted
 from countersign.alerts.messages import Condition, Report
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject, canonical, items, mapping, parse, text
+from countersign.kube.document import (
+    JsonObject,
+    canonical,
+    items,
+    mapping,
+    name_of,
+    parse,
+    text,
+    uid_of,
+)
 from countersign.kube.times import render_time
-from countersign.resources.names import GROUP, VERSION
-
-_ROOT: Final = f"/apis/{GROUP}/{VERSION}"
+from countersign.resources.names import API_ROOT
 
 
 class StatusBoard:
@@ -25,11 +32,11 @@ class StatusBoard:
 
     def observe(self, plural: str, event: str, document: JsonObject) -> None:
         """Take an event on one of our objects."""
-        name = text(document, "metadata", "name")
+        name = name_of(document)
         if event == "DELETED":
             self._seen[plural].pop(name, None)
         else:
-            self._note(plural, name, text(document, "metadata", "uid"), mapping(document, "status"))
+            self._note(plural, name, uid_of(document), mapping(document, "status"))
 
     def current(self, plural: str, name: str, uid: str) -> JsonObject:
         """The status of an object as last seen or written; empty if it has none."""
@@ -61,7 +68,7 @@ class StatusBoard:
         # remove these conditions.
         self._note(report.plural, meta.name, meta.uid, {**old, **new})
         try:
-            answer = await self._api.patch(f"{_ROOT}/{report.plural}/{meta.name}/status", body)
+            answer = await self._api.patch(f"{API_ROOT}/{report.plural}/{meta.name}/status", body)
         # gone, or another of the same name, or changed at the same moment.
         except (NotFoundError, ConflictError):
             self._note(report.plural, meta.name, meta.uid, old)

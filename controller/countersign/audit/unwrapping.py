@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
-from countersign.kube.document import Json, Number
+from countersign.kube.document import Json, Number, no_constant
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import rfc3339
 
@@ -258,15 +258,11 @@ def _marked(pairs: list[tuple[str, Any]]) -> Json:
     return _Twice(members) if twice else members
 
 
-def _no_constant(name: str) -> Any:
-    raise ValueError(f"{name} is not JSON")
-
-
 _QUICK: Final = json.JSONDecoder(
-    object_pairs_hook=_strict, parse_float=Number, parse_constant=_no_constant
+    object_pairs_hook=_strict, parse_float=Number, parse_constant=no_constant
 )
 _SLOW: Final = json.JSONDecoder(
-    object_pairs_hook=_marked, parse_float=Number, parse_constant=_no_constant
+    object_pairs_hook=_marked, parse_float=Number, parse_constant=no_constant
 )
 
 

@@ -1,31 +1,26 @@
 """`kubectl countersign add reviewer`: registers a person who may sign."""
 
 import sys
-from argparse import ArgumentTypeError
 from collections.abc import Sequence
-from datetime import timedelta
 from typing import TYPE_CHECKING, Final
 
 from countersign.cli.add_agent import agent_command
 from countersign.cli.add_cloud_account import cloud_account_command
 from countersign.cli.change_requests import REVIEWERS
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, items, mapping, text
-from countersign.kube.durations import parse_duration
+from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import API_VERSION
+from countersign.resources.names import API_VERSION, RBAC
 from countersign.resources.usernames import folded
-from countersign.reviewing.change_requests import name_of
 from countersign.workstation.additions import add_flags, is_dry_run, submit, united_keys
-from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.arguments import command_parser, duration, kubectl_of
+from countersign.workstation.kubectl import Cluster, list_all
 from countersign.workstation.resource_names import reviewer_name
 from countersign.workstation.terminal import Terminal, dim, yellow
 
 if TYPE_CHECKING:
     from countersign.workstation.public_keys import Expiry, FoundKey
 
-_RBAC: Final = "rbac.authorization.k8s.io"
 _REVIEWER_ROLE: Final = "countersign-reviewer"
 
 _REVIEWER_EXAMPLES: Final = """\
@@ -70,7 +65,7 @@ def _reviewer_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--expire-in",
-        type=_duration,
+        type=duration,
         metavar="TIME",
         help="how long the keys count, such as 30d (passkeys: 90d)",
     )
@@ -148,20 +143,12 @@ def renewed(name: str, live: JsonObject, expiry: "Expiry") -> Json:
     return _reviewer(name_of(live), **later)
 
 
-def _duration(written: str) -> timedelta:
-    """Raises ArgumentTypeError."""
-    try:
-        return parse_duration(written)
-    except ValueError as error:
-        raise ArgumentTypeError(str(error)) from None
-
-
 def registered(cluster: Cluster, name: str) -> JsonObject:
     """The Reviewer with this username, else the one with this name.
 
     Empty if there is none. Raises KubectlError.
     """
-    reviewers = items(cluster.read("get", REVIEWERS), "items")
+    reviewers = list_all(cluster, REVIEWERS)
     called = {name_of(each): each for each in reviewers}
     return next(
         (each for each in reviewers if _is_username(name, each)),
@@ -208,12 +195,12 @@ def reviewer_documents(
     if names:
         documents.append(
             {
-                "apiVersion": f"{_RBAC}/v1",
+                "apiVersion": f"{RBAC}/v1",
                 "kind": "ClusterRoleBinding",
                 "metadata": {"name": f"reviewer-{short}"},
-                "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": _REVIEWER_ROLE},
+                "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": _REVIEWER_ROLE},
                 "subjects": [
-                    {"apiGroup": _RBAC, "kind": "User", "name": username} for username in names
+                    {"apiGroup": RBAC, "kind": "User", "name": username} for username in names
                 ],
             }
         )

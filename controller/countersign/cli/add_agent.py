@@ -9,10 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS, username_of
-from countersign.kube.document import JsonObject, items
+from countersign.cli.change_requests import REVIEWERS
+from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
-from countersign.reviewing.change_requests import name_of
 from countersign.workstation.additions import add_flags, existing, is_dry_run, submit
 from countersign.workstation.agent_setup import (
     AGENT_ROLE,
@@ -22,7 +21,7 @@ from countersign.workstation.agent_setup import (
     personal_agent,
 )
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, list_all, username_of
 from countersign.workstation.resource_names import agent_name, namespace_name
 from countersign.workstation.saved_keys import key_lines
 
@@ -147,8 +146,7 @@ def logins_of(cluster: Cluster, sponsors: Sequence[str]) -> list[str]:
     if not sponsors:
         return []
     known = {
-        name_of(each): items(each, "spec", "usernames")
-        for each in items(cluster.read("get", REVIEWERS), "items")
+        name_of(each): items(each, "spec", "usernames") for each in list_all(cluster, REVIEWERS)
     }
     return [username for sponsor in sponsors for username in known.get(sponsor) or [sponsor]]
 

@@ -8,21 +8,20 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.cli import protect
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.kube.document import Json, JsonObject, items, mapping, name_of, strings
 from countersign.kube.durations import parse_duration
 from countersign.kube.errors import CountersignError
 from countersign.resources.cloud import ROLE_FORMS, Cloud, cloud_of
-from countersign.resources.names import GROUP, MANUAL
+from countersign.resources.names import GROUP, MANUAL, RBAC
 from countersign.resources.types import Mode
 from countersign.workstation.additions import add_flags, existing, is_dry_run, submit
 from countersign.workstation.agent_setup import AGENTS_NAMESPACE
 from countersign.workstation.agent_token import identity_of
-from countersign.workstation.arguments import command_parser, kubectl_of
+from countersign.workstation.arguments import command_parser, duration, kubectl_of
 from countersign.workstation.cloud_accounts import annotated_role
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, list_all
 from countersign.workstation.resource_names import agent_name, namespace_name
 
-_RBAC: Final = "rbac.authorization.k8s.io"
 _USUAL: Final[dict[Cloud, Json]] = {
     Cloud.AWS: {"audience": "sts.amazonaws.com", "session": "1h"},
     Cloud.AZURE: {"audience": "api://AzureADTokenExchange"},
@@ -64,13 +63,13 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument(
         "--session",
-        type=duration,
+        type=_as_written,
         metavar="TIME",
         help="the longest session that the cloud gives (AWS at first: 1h)",
     )
     parser.add_argument(
         "--use-within",
-        type=duration,
+        type=_as_written,
         metavar="TIME",
         help="how long signatures buy new tokens (at first: 1h)",
     )
@@ -135,11 +134,9 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
     )
 
 
-def duration(written: str) -> str:
-    try:
-        parse_duration(written)
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from None
+def _as_written(written: str) -> str:
+    """A valid duration, in the person's own notation."""
+    duration(written)
     return written
 
 
@@ -170,7 +167,7 @@ def _environment(cluster: Cluster, home: JsonObject) -> Json:
     """
     from countersign.resources.schema import parse_environment  # noqa: PLC0415  # `--help` does without the schemas
 
-    namespace = text(home, "metadata", "name")
+    namespace = name_of(home)
     new = protect.environment(namespace, 1)
     if existing(cluster, new):
         return protect.environment(namespace, old=protect.live(cluster, namespace))
@@ -182,7 +179,7 @@ def _environment(cluster: Cluster, home: JsonObject) -> Json:
         (each.mode is Mode.ENFORCE, each.protect_from.strictness, each.approvals.required): mapping(
             document, "spec"
         )
-        for document in items(cluster.read("get", f"protectedenvironments.{GROUP}"), "items")
+        for document in list_all(cluster, f"protectedenvironments.{GROUP}")
         if (each := parse_environment(document)).covers(namespace, labels)
     }
     if ranked:
@@ -193,7 +190,7 @@ def _environment(cluster: Cluster, home: JsonObject) -> Json:
 
 
 def _subject(kind: str, name: str) -> Json:
-    return {"apiGroup": _RBAC, "kind": kind, "name": name}
+    return {"apiGroup": RBAC, "kind": kind, "name": name}
 
 
 def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
@@ -238,7 +235,7 @@ def _rights(
         ("ClusterRole", {"name": "cloud-logins"}, reads),
         ("Role", {"name": f"cloud-login-{name}", "namespace": namespace}, asks),
     ):
-        role = {"apiVersion": f"{_RBAC}/v1", "kind": kind, "metadata": metadata}
+        role = {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": metadata}
         binding = {**role, "kind": f"{kind}Binding", "roleRef": _subject(kind, metadata["name"])}
         before = items(existing(cluster, binding), "subjects") if cluster else ()
         yield {**role, "rules": [rule]}

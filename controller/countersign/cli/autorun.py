@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from countersign.cli.run import log_in, make_agent
-from countersign.kube.document import items, text
+from countersign.kube.document import items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
 from countersign.workstation.agent_login import (
@@ -45,7 +45,7 @@ from countersign.workstation.autorun.signs import ANY_TOOL, tool_in
 from countersign.workstation.autorun.tools import TOOLS, exports
 from countersign.workstation.child import ending_in_order
 from countersign.workstation.current_context import current_context
-from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.kubectl import Cluster, KubectlError, list_all
 from countersign.workstation.program_name import program
 from countersign.workstation.resource_names import agent_name
 from countersign.workstation.terminal import (
@@ -267,10 +267,7 @@ def _contexts(
 
 def _for_everybody(cluster: Cluster, agent: str, namespace: str) -> Context:
     """A context that names nothing of this machine. Raises CountersignError."""
-    identities = {
-        text(each, "metadata", "name"): each
-        for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")
-    }
+    identities = {name_of(each): each for each in list_all(cluster, f"agentidentities.{GROUP}")}
     each_has_one = any(
         name == personal_agent(agent, person)
         for name, each in identities.items()

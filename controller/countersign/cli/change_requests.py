@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from shlex import quote
 from typing import Final, TypeVar
 
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
-from countersign.reviewing.change_requests import act_of, latest_rounds, name_of
-from countersign.workstation.kubectl import Cluster
+from countersign.reviewing.change_requests import act_of, latest_rounds
+from countersign.workstation.kubectl import Cluster, list_all
 from countersign.workstation.program_name import program
 from countersign.workstation.terminal import NoTerminalError, complain
 
@@ -49,7 +49,7 @@ def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | Counte
             }.values()
         )
         if not matching:
-            every = every or items(cluster.read("get", CHANGE_REQUESTS), "items")
+            every = every or list_all(cluster, CHANGE_REQUESTS)
             matching = list(_matching(name, every))
         if not matching:
             yield CountersignError(
@@ -115,8 +115,3 @@ def approving(
             *map(quote, flags),
         ]
     )
-
-
-def username_of(cluster: Cluster) -> str:
-    """The person's username for the API server."""
-    return text(cluster.read("auth", "whoami"), "status", "userInfo", "username")

@@ -16,9 +16,9 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from urllib.parse import urlsplit
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, username_of
+from countersign.cli.change_requests import CHANGE_REQUESTS
 from countersign.cli.wait import wait_command
-from countersign.kube.document import items, text
+from countersign.kube.document import items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
 from countersign.resources.cloud import TOKEN, Cloud, CloudAccount, cloud_of
@@ -38,7 +38,7 @@ from countersign.workstation.cloud_variables import (
     other_logins,
     without_logins,
 )
-from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.kubectl import Cluster, KubectlError, list_all, username_of
 from countersign.workstation.once import once
 from countersign.workstation.program_name import program
 from countersign.workstation.terminal import Terminal
@@ -159,7 +159,7 @@ def _entries(cluster: Cluster, name: str) -> list[CloudAccount]:
     from countersign.resources.schema import parse_environment  # noqa: PLC0415  # as in `run`
 
     try:
-        environments = items(cluster.read("get", f"protectedenvironments.{GROUP}"), "items")
+        environments = list_all(cluster, f"protectedenvironments.{GROUP}")
     except KubectlError as error:
         raise (_not_permitted(name) if error.not_permitted else error) from None
     known = [account for each in environments for account in parse_environment(each).cloud_accounts]
@@ -226,7 +226,7 @@ class Tokens:
                 raise
         else:
             return ""
-        name = text(request, "metadata", "name")
+        name = name_of(request)
         self.terminal.say(
             f"This login needs human signatures: {name}. Give this name to the person you work for. Reviewers read:"
         )

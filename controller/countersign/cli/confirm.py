@@ -8,23 +8,17 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import (
-    CHANGE_REQUESTS,
-    REVIEWERS,
-    each_by_itself,
-    find,
-    username_of,
-)
+from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, each_by_itself, find
 from countersign.cli.signing import check_own
 from countersign.cli.verdict import sign_all
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
-from countersign.reviewing.change_requests import message_of, name_of, outcome_of, reviewer_of
+from countersign.reviewing.change_requests import message_of, outcome_of, reviewer_of
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster, KubectlError, at_once
+from countersign.workstation.kubectl import Cluster, KubectlError, at_once, list_all, username_of
 from countersign.workstation.program_name import program
 from countersign.workstation.ssh import data_of, own_keys
 from countersign.workstation.terminal import Terminal
@@ -121,7 +115,7 @@ def confirm(
 
 def _me(cluster: Cluster) -> JsonObject:
     username, reviewers = at_once(
-        lambda: username_of(cluster), lambda: items(cluster.read("get", REVIEWERS), "items")
+        lambda: username_of(cluster), lambda: list_all(cluster, REVIEWERS)
     )
     return reviewer_of(username, reviewers)
 

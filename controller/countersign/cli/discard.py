@@ -17,7 +17,7 @@ from countersign.cli.kept import (
     volume_lines,
 )
 from countersign.cli.kept_changes import Choice, Store
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.workstation.arguments import command_parser, kubectl_of
@@ -180,9 +180,7 @@ def _wait(
 
     def done() -> bool:
         left[:] = [
-            text(each, "metadata", "name")
-            for each in present(cluster, "persistentvolumes", volumes)
-            if _waits(each)
+            name_of(each) for each in present(cluster, "persistentvolumes", volumes) if _waits(each)
         ]
         names = [each.name for each in chosen]
         return not left and not (
@@ -206,4 +204,6 @@ def _waits(volume: JsonObject) -> bool:
 
 def _in_words(volume: JsonObject) -> str:
     claim = f"{text(volume, 'spec', 'claimRef', 'namespace')}/{text(volume, 'spec', 'claimRef', 'name')}"
-    return f"claim {claim}, {text(volume, 'spec', 'capacity', 'storage')} (volume {text(volume, 'metadata', 'name')})"
+    return (
+        f"claim {claim}, {text(volume, 'spec', 'capacity', 'storage')} (volume {name_of(volume)})"
+    )

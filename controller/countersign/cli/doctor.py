@@ -9,19 +9,33 @@ from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from countersign.escalation.posture.bypasses import BYPASSES
 from countersign.history.entry import store_of
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import (
+    JsonObject,
+    full_name_of,
+    items,
+    mapping,
+    name_of,
+    namespace_of,
+    text,
+)
 from countersign.kube.words import listed
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.workstation.accounts import absent_accounts, names_of
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.autorun.coverage import coverage
 from countersign.workstation.cloud_accounts import open_doors
-from countersign.workstation.kubectl import Cluster, KubectlError, at_once, list_if_allowed
+from countersign.workstation.kubectl import (
+    Cluster,
+    KubectlError,
+    at_once,
+    list_all,
+    list_if_allowed,
+)
 from countersign.workstation.terminal import Terminal, bold, green, red, yellow
 
 _EXAMPLES: Final = """\
@@ -108,8 +122,8 @@ def show(findings: Iterable[Finding], terminal: Terminal) -> None:
 def examine(cluster: Cluster, now: datetime) -> list[Finding]:
     """The proof comes first. Raises KubectlError if Countersign's own objects cannot be read."""
     environments, identities, *others = at_once(
-        partial(_listed, cluster, f"protectedenvironments.{GROUP}"),
-        partial(_listed, cluster, f"agentidentities.{GROUP}"),
+        partial(list_all, cluster, f"protectedenvironments.{GROUP}"),
+        partial(list_all, cluster, f"agentidentities.{GROUP}"),
         partial(list_if_allowed, cluster, "namespaces"),
         partial(list_if_allowed, cluster, "clusterrolebindings", _OPERATOR),
         partial(
@@ -124,7 +138,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         ),
         partial(list_if_allowed, cluster, "daemonsets.apps", "--all-namespaces"),
         partial(
-            _listed, cluster, f"changerequests.{GROUP}", "--field-selector=status.outcome=Approved"
+            list_all, cluster, f"changerequests.{GROUP}", "--field-selector=status.outcome=Approved"
         ),
         partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
@@ -143,19 +157,13 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
     absent = (
         {}
         if accounts is None
-        else {
-            text(each, "metadata", "name"): absent_accounts(each, accounts) for each in identities
-        }
+        else {name_of(each): absent_accounts(each, accounts) for each in identities}
     )
     # An agent that exists proves more.
-    identities = sorted(
-        identities, key=lambda each: bool(absent.get(text(each, "metadata", "name")))
-    )
+    identities = sorted(identities, key=lambda each: bool(absent.get(name_of(each))))
     empty = set() if namespaces is None else _without_namespaces(environments, namespaces)
-    people = _people([each for each in environments if text(each, "metadata", "name") not in empty])
-    ours = [
-        each for each in deployments or () if text(each, "metadata", "namespace") == own_namespace
-    ]
+    people = _people([each for each in environments if name_of(each) not in empty])
+    ours = [each for each in deployments or () if namespace_of(each) == own_namespace]
     proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
     return [
         proof,
@@ -183,7 +191,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
 def _people(environments: Sequence[JsonObject]) -> Finding:
     """Most coding agents use the login of the person who started them."""
     if holding := _holding_people(environments):
-        where = listed([text(each, "metadata", "name") for each in holding], _NAMED)
+        where = listed([name_of(each) for each in holding], _NAMED)
         return Finding(
             State.OK,
             f"People are held back too, and so are AI agents that use a person's login: environment {where}.",
@@ -213,7 +221,7 @@ def _without_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
     lines = []
     for each in _holding_people(environments):
         if not text(each, "spec", "protect"):
-            name = text(each, "metadata", "name")
+            name = name_of(each)
             is_charts = (
                 text(each, "metadata", "labels", "app.kubernetes.io/part-of") == "countersign"
             )
@@ -239,7 +247,7 @@ def _owners(namespaces: Iterable[JsonObject], ours: Iterable[JsonObject]) -> Ite
             kind = f"{text(owner, 'apiVersion').rpartition('/')[0]}/{text(owner, 'kind')}".removeprefix(
                 "/"
             )
-            owned.setdefault(kind, []).append(text(namespace, "metadata", "name"))
+            owned.setdefault(kind, []).append(name_of(namespace))
     containers = [
         container
         for each in ours
@@ -302,10 +310,6 @@ def _absent(
             )
 
 
-def _listed(cluster: Cluster, resource: str, *flags: str) -> Sequence[Any]:
-    return items(cluster.read("get", resource, *flags), "items")
-
-
 def _proof(
     cluster: Cluster,
     environments: Sequence[JsonObject],
@@ -328,7 +332,7 @@ def _proof(
             "No agent is registered, so no agent is held back.",
             f"register each one as an AgentIdentity: {MANUAL}install.md",
         )
-    if all(text(each, "metadata", "name") != DEFAULT_ENVIRONMENT for each in environments):
+    if all(name_of(each) != DEFAULT_ENVIRONMENT for each in environments):
         return Finding(State.FAILED, NO_DEFAULT, CREATE_DEFAULT)
     deletion = choose(
         list(map(parse_agent_identity, identities)),
@@ -381,9 +385,7 @@ def _operator(
     """Warns if no operator is running, since its reports may then be out of date."""
     if leases is None:
         return
-    own = next(
-        (each for each in leases if text(each, "metadata", "namespace") == own_namespace), {}
-    )
+    own = next((each for each in leases if namespace_of(each) == own_namespace), {})
     renewed = text(own, "spec", "renewTime") if text(own, "spec", "holderIdentity") else ""
     if not renewed or now - datetime.fromisoformat(renewed) > _SILENT_AFTER:
         said = "No operator is running. The next findings may be out of date, and new settings have no effect yet."
@@ -407,7 +409,7 @@ def _pods(deployments: Iterable[JsonObject], own_namespace: str) -> Iterator[Fin
         for each in deployments
     ]
     if missing := [
-        f"{text(each, 'metadata', 'name')} ({ready} of {wanted})"
+        f"{name_of(each)} ({ready} of {wanted})"
         for each, ready, wanted in counted
         if ready < wanted
     ]:
@@ -428,7 +430,7 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
     """
     said: dict[Finding, list[str]] = {}
     for each in objects:
-        name = text(each, "metadata", "name")
+        name = name_of(each)
         if not _REPORTED[called] <= _reported(each).keys():
             said.setdefault(
                 Finding(State.CHECK, "Not known yet: the operator has not assessed it.", _AGAIN), []
@@ -487,7 +489,7 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
             if (name := sentence.partition(" ")[0]) in _INDIRECT:
                 indirect[name] = None
             else:
-                direct.setdefault(sentence, []).append(text(identity, "metadata", "name"))
+                direct.setdefault(sentence, []).append(name_of(identity))
     for sentence, names in direct.items():
         said, _, remedy = sentence.partition(" Remedy: ")
         yield Finding(
@@ -508,9 +510,7 @@ def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
         return name == "CanReadSecrets" and (where == ["everywhere"] or store in where)
 
     if names := [
-        text(each, "metadata", "name")
-        for each in identities
-        if any(map(reads, items(each, "status", "bypasses")))
+        name_of(each) for each in identities if any(map(reads, items(each, "status", "bypasses")))
     ]:
         said = f"agent {listed(names, _NAMED)} can read the old values of Secrets in the namespace {store}."
         yield Finding(
@@ -521,9 +521,7 @@ def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
 
 
 def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
-    default = next(
-        (each for each in environments if text(each, "metadata", "name") == DEFAULT_ENVIRONMENT), {}
-    )
+    default = next((each for each in environments if name_of(each) == DEFAULT_ENVIRONMENT), {})
     if stronger := tuple(map(str, items(default, "status", "strongerAccounts"))):
         said = "These accounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
@@ -544,11 +542,7 @@ def _collected(daemon_sets: Sequence[JsonObject] | None, own_namespace: str) -> 
             "You may not list DaemonSets, so it is unknown whether anything ships the decision log.",
             remedy,
         )
-    found = [
-        f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}"
-        for each in daemon_sets
-        if _reads_logs(each)
-    ]
+    found = [full_name_of(each) for each in daemon_sets if _reads_logs(each)]
     if not found:
         return Finding(
             State.CHECK,

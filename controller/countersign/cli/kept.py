@@ -14,13 +14,21 @@ from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.cli.change_requests import username_of
 from countersign.cli.kept_changes import Choice, Store, look
 from countersign.history.entry import DELETE, Entry, Place
 from countersign.history.kinds import CLAIMS, is_custom
 from countersign.history.plan import Action, Change, plan
 from countersign.history.signed import Signed, signed_in
-from countersign.kube.document import JsonObject, items, mapping, parse, text
+from countersign.kube.document import (
+    JsonObject,
+    items,
+    mapping,
+    name_of,
+    namespace_of,
+    parse,
+    text,
+    uid_of,
+)
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
 from countersign.resources.names import (
@@ -32,8 +40,15 @@ from countersign.resources.names import (
     UNDONE,
 )
 from countersign.resources.quantity import bytes_in
-from countersign.reviewing.change_requests import in_one_unit, name_of, target_of
-from countersign.workstation.kubectl import NOT_INSTALLED, Cluster, KubectlError, at_once
+from countersign.reviewing.change_requests import in_one_unit, target_of
+from countersign.workstation.kubectl import (
+    NOT_INSTALLED,
+    Cluster,
+    KubectlError,
+    at_once,
+    list_all,
+    username_of,
+)
 from countersign.workstation.program_name import program
 from countersign.workstation.terminal import NoTerminalError, Terminal
 
@@ -127,9 +142,7 @@ class Record(NamedTuple):
                 if kind.endswith("s")
                 else f"{kind}s"
             )
-            place = Place(
-                group, version, resource, text(each, "metadata", "namespace"), name_of(each)
-            )
+            place = Place(group, version, resource, namespace_of(each), name_of(each))
             found.append(Change(Entry(self.name, at, at, DELETE, place), {"object": each}))
         return found
 
@@ -188,11 +201,8 @@ def records(cluster: Cluster) -> list[Record]:
     if not binding:
         raise CountersignError(NOT_INSTALLED)
     own_namespace = text(items(binding[0], "subjects")[0], "namespace")
-    found = items(
-        cluster.read(
-            "get", "configmaps", f"--namespace={own_namespace}", f"--selector={LABEL_KEPT}=true"
-        ),
-        "items",
+    found = list_all(
+        cluster, "configmaps", f"--namespace={own_namespace}", f"--selector={LABEL_KEPT}=true"
     )
     return sorted(
         (
@@ -257,9 +267,7 @@ def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
         if asked
         else []
     )
-    alive = {
-        text(each, "metadata", "uid") for some in found for each in some if not is_ending(each)
-    }
+    alive = {uid_of(each) for some in found for each in some if not is_ending(each)}
     standing = [
         each
         for each in kept
@@ -348,11 +356,7 @@ def present(
     place = [f"--namespace={namespace}"] if namespace else []
     try:
         if len(names) > _FEW:
-            return [
-                each
-                for each in items(cluster.read("get", resource, *place), "items")
-                if name_of(each) in names
-            ]
+            return [each for each in list_all(cluster, resource, *place) if name_of(each) in names]
         answer = cluster.text("get", resource, *names, *place, "--ignore-not-found", "-o", "json")
     except KubectlError as error:
         if "the server doesn't have a resource type" in error.answer or (
@@ -367,9 +371,7 @@ def present(
 def marked_volumes(cluster: Cluster) -> Mapping[str, JsonObject]:
     return {
         name_of(each): each
-        for each in items(
-            cluster.read("get", "persistentvolumes", f"--selector={LABEL_KEPT}=true"), "items"
-        )
+        for each in list_all(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}=true")
     }
 
 

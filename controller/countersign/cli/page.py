@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.document import items, text
+from countersign.kube.document import items, namespace_of
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import MANUAL
 from countersign.workstation import child
@@ -49,7 +49,7 @@ def page_command(arguments: Sequence[str]) -> int:
             f"This cluster has no page. To run one, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
             "At a terminal: kubectl countersign"
         )
-    namespace = text(found[0], "metadata", "namespace")
+    namespace = namespace_of(found[0])
     child.end_in_order()
     forward = (
         "port-forward",

@@ -9,9 +9,9 @@ from datetime import datetime
 from textwrap import shorten
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, approving, username_of
+from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, approving
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items
+from countersign.kube.document import JsonObject, items, name_of
 from countersign.resources.use import Use
 from countersign.reviewing.change_requests import (
     asker_of,
@@ -20,7 +20,6 @@ from countersign.reviewing.change_requests import (
     deletes,
     is_stop,
     latest_rounds,
-    name_of,
     reviewer_of,
     signed_of,
     signers_of,
@@ -31,7 +30,7 @@ from countersign.reviewing.facts import use_in_a_word
 from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
 from countersign.reviewing.gravity import gravest_first, rank, use_of
 from countersign.workstation.arguments import command_parser, flags_of, kubectl_of
-from countersign.workstation.kubectl import Cluster, KubectlError, at_once
+from countersign.workstation.kubectl import Cluster, KubectlError, at_once, username_of
 from countersign.workstation.terminal import Part, Terminal, bold, red, write_document, yellow
 
 _PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")

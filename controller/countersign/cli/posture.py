@@ -15,7 +15,7 @@ from typing import Any, Final
 from countersign.escalation.posture.assess import BORROWED, Posture, PostureTerms, assess
 from countersign.escalation.posture.rbac import Rbac
 from countersign.escalation.posture.rbac_objects import parse_binding, parse_role
-from countersign.kube.document import JsonObject, items, parse, text
+from countersign.kube.document import JsonObject, items, name_of, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.policies.emptying import NAME as HARDENED
 from countersign.resources.profile import Profile
@@ -106,7 +106,7 @@ def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mappi
         )
 
     def named(kind: str) -> set[str]:
-        return {text(each, "metadata", "name") for each in found.get(kind, ())}
+        return {name_of(each) for each in found.get(kind, ())}
 
     identities = sorted(
         map(parse_agent_identity, found.get(_AGENT, ())), key=lambda identity: identity.meta.name

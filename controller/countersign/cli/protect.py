@@ -5,15 +5,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.cli.change_requests import REVIEWERS
-from countersign.kube.document import Json, JsonObject, items, mapping, text
+from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
 from countersign.resources.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP
 from countersign.resources.types import ProtectFrom
-from countersign.reviewing.change_requests import name_of
 from countersign.workstation.additions import add_flags, existing, is_dry_run, submit
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, list_all
 from countersign.workstation.program_name import program
 from countersign.workstation.resource_names import namespace_name
 from countersign.workstation.terminal import Terminal
@@ -221,7 +220,7 @@ def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) 
 
     made = parse_environment(document)
     covered, missed = [], []
-    for each in map(parse_namespace, items(cluster.read("get", "namespaces"), "items")):
+    for each in map(parse_namespace, list_all(cluster, "namespaces")):
         if made.covers(each.meta.name, each.labels):
             covered.append(each.meta.name)
         elif any(map(_PRODUCTION.search, (each.meta.name, *each.labels.values()))):
@@ -238,7 +237,7 @@ def check(cluster: Cluster, document: JsonObject) -> None:
         document["spec"]["approvals"]["required"],
         items(document, "spec", "approvals", "teams"),
     )
-    people = items(cluster.read("get", REVIEWERS), "items")
+    people = list_all(cluster, REVIEWERS)
     able = [
         name_of(each)
         for each in people

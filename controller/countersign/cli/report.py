@@ -20,14 +20,14 @@ from countersign.audit.unwrapping import NoRecordError
 from countersign.cli.log import read_log, say, say_torn
 from countersign.decision.identify import names_a_machine
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
 from countersign.resources.digests import sha256
 from countersign.resources.names import GROUP
 from countersign.reviewing.change_requests import in_words
 from countersign.workstation.arguments import ago, command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster, at_once
+from countersign.workstation.kubectl import Cluster, at_once, list_all
 from countersign.workstation.program_name import program
 from countersign.workstation.terminal import Terminal, dim
 
@@ -322,7 +322,7 @@ def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
 
     Raises KubectlError.
     """
-    reviewers = items(cluster.read("get", f"reviewers.{GROUP}"), "items")
+    reviewers = list_all(cluster, f"reviewers.{GROUP}")
     able = {
         username
         for each in reviewers
@@ -330,10 +330,7 @@ def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
         for username in items(each, "spec", "usernames")
     }
     people = {row.requester for row in rows if not names_a_machine(row.requester)}
-    agents = {
-        text(each, "metadata", "name")
-        for each in items(cluster.read("get", f"agentidentities.{GROUP}"), "items")
-    }
+    agents = {name_of(each) for each in list_all(cluster, f"agentidentities.{GROUP}")}
     return sorted(people - able - agents)
 
 

@@ -11,13 +11,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS, username_of
+from countersign.cli.change_requests import REVIEWERS
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items
+from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
 from countersign.resources.usernames import folded
-from countersign.reviewing.change_requests import name_of, reviewer_of
+from countersign.reviewing.change_requests import reviewer_of
 from countersign.workstation import child
 from countersign.workstation.additions import add, existing
 from countersign.workstation.agent_login import Login, kubeconfig_with_token, private_folder
@@ -32,7 +32,7 @@ from countersign.workstation.arguments import (
 )
 from countersign.workstation.autorun.coverage import overrules_run
 from countersign.workstation.impersonation import why_not_held
-from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.kubectl import Cluster, KubectlError, list_all, username_of
 from countersign.workstation.program_name import program
 from countersign.workstation.resource_names import agent_name
 from countersign.workstation.terminal import Part, Terminal, bold, dim, yellow
@@ -249,7 +249,7 @@ def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
         username = username_of(cluster)
         if not sponsors or folded(username) in sponsors:
             return True
-        person = reviewer_of(username, items(cluster.read("get", REVIEWERS), "items"))
+        person = reviewer_of(username, list_all(cluster, REVIEWERS))
     except KubectlError as error:
         if error.forbidden:
             return True

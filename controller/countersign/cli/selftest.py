@@ -21,18 +21,17 @@ from typing import Final, TypeAlias
 from countersign.cli.dry_deletion import CREATE_DEFAULT, NO_DEFAULT, Attempt, AttemptOutcome
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, parse, text
+from countersign.kube.document import JsonObject, name_of, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.trust import with_older_authorities
 from countersign.processes.settings import SettingsError, api_of
-from countersign.resources.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP, VERSION
+from countersign.resources.names import API_ROOT, API_VERSION, DEFAULT_ENVIRONMENT
 from countersign.resources.schema import parse_environment
 from countersign.resources.types import ProtectedEnvironment, Selector
 
 NAME: Final = "countersign-selftest"
 """The name of the temporary namespace and AgentIdentity, and of the account that creates them."""
 AGENT_ACCOUNT: Final = "countersign-selftest-agent"
-_OURS: Final = f"/apis/{GROUP}/{VERSION}"
 _NAMESPACES: Final = "/api/v1/namespaces"
 _CONFIGURATION: Final = (
     "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
@@ -155,7 +154,7 @@ class SelfTest:
         """Raises ApiError if something cannot be created or read, after deleting the rest."""
         try:
             default = parse_environment(
-                await self.api.get(f"{_OURS}/protectedenvironments/{DEFAULT_ENVIRONMENT}")
+                await self.api.get(f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}")
             )
         except NotFoundError:
             return SelfTestResult(passed=False, lines=(f"{NO_DEFAULT} Remedy: {CREATE_DEFAULT}",))
@@ -189,7 +188,7 @@ class SelfTest:
             (f"{_NAMESPACES}/{self.namespace}/serviceaccounts", account),
             (_NAMESPACES, namespace),
             (
-                f"{_OURS}/agentidentities",
+                f"{API_ROOT}/agentidentities",
                 {**identity, "spec": {"sponsors": [NAME], "subjects": [subject]}},
             ),
         )
@@ -252,7 +251,7 @@ class SelfTest:
 
     async def _delete(self, collection: str, body: JsonObject) -> str:
         """A sentence if the object is left."""
-        name = text(body, "metadata", "name")
+        name = name_of(body)
         try:
             await self.api.delete(f"{collection}/{name}")
         except NotFoundError:

@@ -10,8 +10,7 @@ from typing import Final
 
 from countersign.cli.change_requests import CHANGE_REQUESTS, each_by_itself, find
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, text
-from countersign.reviewing.change_requests import name_of
+from countersign.kube.document import JsonObject, name_of, text
 from countersign.reviewing.facts import (
     Fact,
     deciding,
@@ -23,7 +22,7 @@ from countersign.reviewing.facts import (
     title_of_all,
 )
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, list_all
 from countersign.workstation.terminal import Part, Terminal, bold, red
 
 _EXAMPLES: Final = """\
@@ -52,7 +51,7 @@ def show(cluster: Cluster, terminal: Terminal, names: Sequence[str], now: dateti
         asked = f"--field-selector=spec.requester.username={username}"
         before = [
             each
-            for each in items(cluster.read("get", CHANGE_REQUESTS, asked), "items")
+            for each in list_all(cluster, CHANGE_REQUESTS, asked)
             if name_of(each) != name_of(request)
         ]
         outcomes = Counter(text(each, "status", "outcome") for each in before)

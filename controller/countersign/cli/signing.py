@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from countersign.cli.change_requests import CHANGE_REQUESTS, NoKeyError, approving, each_by_itself
 from countersign.cli.show import describe, describe_all
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
@@ -27,7 +27,6 @@ from countersign.reviewing.change_requests import (
     in_short,
     message_of,
     missing_of,
-    name_of,
     signers_of,
 )
 from countersign.reviewing.facts import rows_of

@@ -10,16 +10,16 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS, NoKeyError, find, username_of
+from countersign.cli.change_requests import REVIEWERS, NoKeyError, find
 from countersign.cli.signing import Signing, keys_for, listed
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.reviewing.change_requests import name_of, reviewer_of
+from countersign.reviewing.change_requests import reviewer_of
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster, at_once
+from countersign.workstation.kubectl import Cluster, at_once, list_all, username_of
 from countersign.workstation.ssh import OwnKey, OwnKeys, data_of, own_key, own_keys
 from countersign.workstation.terminal import Terminal
 
@@ -93,7 +93,7 @@ def sign_all(
     requests, username, reviewers, own, _ = at_once(
         lambda: list(find(cluster, names)),
         lambda: username_of(cluster),
-        lambda: items(cluster.read("get", REVIEWERS), "items"),
+        lambda: list_all(cluster, REVIEWERS),
         lambda: OwnKeys([own_key(key)]) if key else own_keys(),
         _load_parser,
     )

@@ -16,12 +16,12 @@ from typing import Final
 from countersign.cli.change_requests import CHANGE_REQUESTS
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.resources.names import OUTDATED
 from countersign.resources.outcomes import Outcome
-from countersign.reviewing.change_requests import in_short, missing_of, name_of
+from countersign.reviewing.change_requests import in_short, missing_of, outcome_of
 from countersign.workstation import child
 from countersign.workstation.arguments import ask_for_dashes, command_parser, divided, kubectl_of
 from countersign.workstation.kubectl import Cluster, KubectlError
@@ -94,7 +94,7 @@ def wait(
     for request in requests:
         terminal.say(f"{name_of(request)}: {text(request, 'status', 'message')}")
     status = max(
-        (_ENDS[Outcome(_outcome(request))] for request in requests if _has_failed(request)),
+        (_ENDS[Outcome(outcome_of(request))] for request in requests if _has_failed(request)),
         default=0,
     )
     if status and all(map(_is_overtaken, requests)):
@@ -105,7 +105,7 @@ def wait(
         )
     if status or not command:
         return status
-    if all(_outcome(request) == Outcome.EXECUTED for request in requests):
+    if all(outcome_of(request) == Outcome.EXECUTED for request in requests):
         terminal.say(
             "The change was already made, so the command is not sent again. If the first command was interrupted, check what is left to do."
         )
@@ -150,16 +150,12 @@ def _read(cluster: Cluster, names: Sequence[str]) -> Sequence[JsonObject]:
     return items(found, "items") if len(names) > 1 else [found]
 
 
-def _outcome(request: JsonObject) -> str:
-    return text(request, "status", "outcome") or Outcome.PENDING
-
-
 def _waits(request: JsonObject) -> bool:
-    return _outcome(request) == Outcome.PENDING
+    return outcome_of(request) == Outcome.PENDING
 
 
 def _has_failed(request: JsonObject) -> bool:
-    return _outcome(request) in _ENDS
+    return outcome_of(request) in _ENDS
 
 
 def _is_overtaken(request: JsonObject) -> bool:

@@ -14,7 +14,7 @@ from countersign.resources.names import ANNOTATION_WITHDRAWN
 from countersign.resources.outcomes import Outcome
 from countersign.reviewing.change_requests import outcome_of
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.kubectl import Cluster, KubectlError, username_of
 from countersign.workstation.terminal import Terminal
 
 _EXAMPLES: Final = "  {program} withdraw delete-namespace-shop-3f9a1c2e"
@@ -32,7 +32,7 @@ def withdraw_command(arguments: Sequence[str]) -> int:
     )
     options = parser.parse_args(arguments)
     cluster, terminal = kubectl_of(options), Terminal(sys.stdout)
-    username = text(cluster.read("auth", "whoami"), "status", "userInfo", "username")
+    username = username_of(cluster)
     for name in options.names:
         terminal.say(_withdraw(cluster, name.rpartition("/")[2], username))
     return 0

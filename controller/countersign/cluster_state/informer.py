@@ -19,9 +19,9 @@ from typing import Final
 from countersign.cluster_state.store import ClusterStore
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, GoneError
-from countersign.kube.document import JsonObject, mapping, text
+from countersign.kube.document import JsonObject, full_name_of, mapping, text
 from countersign.kube.errors import UnableError, WireError
-from countersign.resources.names import GROUP, VERSION
+from countersign.resources.names import API_ROOT
 
 _log = logging.getLogger(__name__)
 
@@ -82,10 +82,10 @@ class Informer:
 
     def heard(self, path: str, event: str, document: JsonObject) -> None:
         """Take an event from kopf, unless a list has already shown a later state."""
-        if _number(text(document, "metadata", "resourceVersion")) > _number(
-            self._known[path].get(_key(document), "")
+        if version_number(text(document, "metadata", "resourceVersion")) > version_number(
+            self._known[path].get(full_name_of(document), "")
         ):
-            self._overtaken[path].add(_key(document))
+            self._overtaken[path].add(full_name_of(document))
             self._tell(path, event, document)
 
     def again(self, path: str, *, unsynced: bool = False) -> None:
@@ -177,7 +177,7 @@ class Informer:
     def _compare(self, path: str, objects: Iterable[JsonObject]) -> Iterator[str]:
         """Tell the listeners which objects are new or changed. Yields the key of each object."""
         for document in objects:
-            yield (key := _key(document))
+            yield (key := full_name_of(document))
             if key not in self._overtaken[path] and self._known[path].get(key) != text(
                 document, "metadata", "resourceVersion"
             ):
@@ -223,9 +223,11 @@ class Informer:
         # Remember it only after all listeners: if one of them fails, the next list tells them
         # again.
         if event == "DELETED":
-            self._known[path].pop(_key(document), None)
+            self._known[path].pop(full_name_of(document), None)
         else:
-            self._known[path][_key(document)] = text(document, "metadata", "resourceVersion")
+            self._known[path][full_name_of(document)] = text(
+                document, "metadata", "resourceVersion"
+            )
 
     def _touch(self, path: str) -> None:
         self._heard[path] = self._clock.monotonic()
@@ -257,17 +259,13 @@ class WatchedState:
 
 
 def path_of(plural: str) -> str:
-    return "/api/v1/namespaces" if plural == "namespaces" else f"/apis/{GROUP}/{VERSION}/{plural}"
+    return "/api/v1/namespaces" if plural == "namespaces" else f"{API_ROOT}/{plural}"
 
 
 def _plural(path: str) -> str:
     return path.rpartition("/")[2]
 
 
-def _number(version: str) -> int:
+def version_number(version: str) -> int:
     """Versions of one collection can be compared as numbers (API concepts, "Resource versions")."""
     return int(version) if version.isdecimal() else 0
-
-
-def _key(document: JsonObject) -> str:
-    return f"{text(document, 'metadata', 'namespace')}/{text(document, 'metadata', 'name')}"

@@ -19,21 +19,19 @@ from countersign.cluster_state.views import Look, Question
 from countersign.decision.queues import Queues
 from countersign.decision.quorum import MOST_APPROVALS
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import Api, ApiError, NotFoundError
-from countersign.kube.document import JsonObject, text
+from countersign.kube.api import METADATA_ONLY, Api, ApiError, NotFoundError
+from countersign.kube.document import JsonObject, name_of, namespace_of, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError, WireError
 from countersign.kube.lists import listed, part_of_list
 from countersign.resources import schema as wire
 from countersign.resources.guarded_kinds import BUILT_IN, CLAIMS, NAMESPACES, SERVICES, fixed_losses
 from countersign.resources.kept import RETAIN
-from countersign.resources.names import GROUP, LABEL_KEPT, VERSION
+from countersign.resources.names import API_ROOT, GROUP, LABEL_KEPT
 from countersign.resources.types import Approval, ChangeRequest, Losses, Namespace, Target
 from countersign.signatures.statement import act_of
 
-_METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 # The webhook accepts only half as many approvals for a request.
 _MOST_LISTED: Final = 2 * MOST_APPROVALS
-_OURS: Final = f"/apis/{GROUP}/{VERSION}"
 _AT_ONCE: Final = 50  # volumes that are read at the same time
 _APART: Final = timedelta(minutes=5)
 
@@ -179,7 +177,7 @@ class ApiLiveLook:
         path = _namespace_path(namespace)
         claims, balancers = await asyncio.gather(
             self._all(
-                f"{path}/persistentvolumeclaims", bool, timeout, accept=_METADATA, cached=cached
+                f"{path}/persistentvolumeclaims", bool, timeout, accept=METADATA_ONLY, cached=cached
             ),
             self._all(
                 f"{path}/services",
@@ -194,13 +192,17 @@ class ApiLiveLook:
         """And the load balancer of a Service. Raises ApiError, WireError, UnableError."""
         path = _namespace_path(target.namespace) if target.namespace else "/api/v1"
         claims = await self._all(
-            f"{path}/persistentvolumeclaims", what_owns, timeout, accept=_METADATA, cached=cached
+            f"{path}/persistentvolumeclaims",
+            what_owns,
+            timeout,
+            accept=METADATA_ONLY,
+            cached=cached,
         )
         namespaces = (
             []
             if target.namespace
             else await self._all(
-                "/api/v1/namespaces", what_owns, timeout, accept=_METADATA, cached=cached
+                "/api/v1/namespaces", what_owns, timeout, accept=METADATA_ONLY, cached=cached
             )
         )
         lost = await claims_under(target, namespaces, claims, self._ancestry(timeout))
@@ -243,13 +245,13 @@ class ApiLiveLook:
         inside: list[JsonObject] = []
         owning: list[JsonObject] = []
         if target.kind == NAMESPACES:
-            going = {text(claim, "metadata", "name") for claim in claims if not is_scratch(claim)}
+            going = {name_of(claim) for claim in claims if not is_scratch(claim)}
             served = await roots(self._api, timeout=timeout)
             within = path.removeprefix("/api/v1")
             listed_kinds = await asyncio.gather(
                 *(
                     self._all(
-                        f"{root}{within}/{kind.resource}", what_owns, timeout, accept=_METADATA
+                        f"{root}{within}/{kind.resource}", what_owns, timeout, accept=METADATA_ONLY
                     )
                     for kind, root in served.items()
                 )
@@ -266,9 +268,7 @@ class ApiLiveLook:
             return await self.target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
 
         found = Makers(self._ancestry(timeout), volume, sets)
-        makers = await found.of(
-            inside, [claim for claim in claims if text(claim, "metadata", "name") in going]
-        )
+        makers = await found.of(inside, [claim for claim in claims if name_of(claim) in going])
         return replace(
             lost,
             makers=frozenset(makers),
@@ -304,7 +304,7 @@ class ApiLiveLook:
             return ()  # deleting this target deletes no claims
         # Several claims may name one volume, though only one of them has it.
         claims = {
-            (text(claim, "spec", "volumeName"), text(claim, "metadata", "uid"))
+            (text(claim, "spec", "volumeName"), uid_of(claim))
             for claim in await self._held(target, timeout)
         }
         waiting = sorted(
@@ -338,7 +338,7 @@ class ApiLiveLook:
             for disk in disks:
                 claim = text(disk, "spec", "claimRef", "uid")
                 if not _goes_with(disk, claim):
-                    found.add((text(disk, "metadata", "name"), claim))
+                    found.add((name_of(disk), claim))
             if not following:
                 return frozenset(found)
             query["continue"] = following
@@ -377,16 +377,18 @@ class ApiLiveLook:
                 f"{_namespace_path(namespace)}/persistentvolumeclaims",
                 dict,
                 timeout,
-                accept=_METADATA,
+                accept=METADATA_ONLY,
             )
         except (ApiError, WireError) as error:
             raise UnableError(f"the claims could not be read ({error}).") from error
-        return tuple(text(claim, "metadata", "name") for claim in found)
+        return tuple(name_of(claim) for claim in found)
 
     async def _settings(
         self, kind: _Kind, known: Mapping[str, Any], timeout: float
     ) -> Mapping[str, Any]:
-        page = await self._api.get(f"{_OURS}/{kind.plural}", accept=_METADATA, timeout=timeout)
+        page = await self._api.get(
+            f"{API_ROOT}/{kind.plural}", accept=METADATA_ONLY, timeout=timeout
+        )
         metas = [wire.parse_meta(item) for item in listed(page)]
         # Copy the known objects now, since memory changes while the others are fetched.
         kept = {
@@ -403,11 +405,11 @@ class ApiLiveLook:
         }
 
     async def _setting(self, kind: _Kind, name: str, timeout: float) -> Any:
-        return await self._or_none(f"{_OURS}/{kind.plural}/{name}", kind.parse, timeout)
+        return await self._or_none(f"{API_ROOT}/{kind.plural}/{name}", kind.parse, timeout)
 
     async def _request(self, name: str, timeout: float) -> ChangeRequest | None:
         return await self._or_none(
-            f"{_OURS}/changerequests/{name}", wire.parse_change_request, timeout
+            f"{API_ROOT}/changerequests/{name}", wire.parse_change_request, timeout
         )
 
     async def _deletions_before(
@@ -423,7 +425,7 @@ class ApiLiveLook:
         )
         while True:
             requests, following = part_of_list(
-                await self._api.get(f"{_OURS}/changerequests", query=query, timeout=timeout)
+                await self._api.get(f"{API_ROOT}/changerequests", query=query, timeout=timeout)
             )
             found += [
                 request
@@ -444,7 +446,7 @@ class ApiLiveLook:
         Raises ApiError, and UnableError if there are more: reading them would cost too much.
         """
         query = {"fieldSelector": f"spec.changeRequest={name}", "limit": str(_MOST_LISTED)}
-        page = await self._api.get(f"{_OURS}/approvals", query=query, timeout=timeout)
+        page = await self._api.get(f"{API_ROOT}/approvals", query=query, timeout=timeout)
         if text(page, "metadata", "continue"):
             raise UnableError(
                 f"there are more than {_MOST_LISTED} approvals of {name}, which cannot all be looked at."
@@ -461,8 +463,8 @@ class ApiLiveLook:
     async def _records(self, timeout: float) -> dict[str, Any]:
         """All change requests and all approvals, as a snapshot has them."""
         requests, approvals = await asyncio.gather(
-            self._all(f"{_OURS}/changerequests", wire.parse_change_request, timeout),
-            self._all(f"{_OURS}/approvals", wire.parse_approval, timeout),
+            self._all(f"{API_ROOT}/changerequests", wire.parse_change_request, timeout),
+            self._all(f"{API_ROOT}/approvals", wire.parse_approval, timeout),
         )
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}
@@ -543,8 +545,8 @@ def _is_before(request: ChangeRequest, target: Target) -> bool:
 
 def _name_within(claim: JsonObject, target: Target) -> str:
     """The name of a claim in the form of `claims_under`."""
-    name = text(claim, "metadata", "name")
-    return name if target.namespace else f"{text(claim, 'metadata', 'namespace')}/{name}"
+    name = name_of(claim)
+    return name if target.namespace else f"{namespace_of(claim)}/{name}"
 
 
 def _is_same(known: Any, uid: str, resource_version: str) -> bool:

@@ -13,7 +13,7 @@ from countersign.cluster_state.owners import Ancestry, what_owns
 from countersign.decision.own_work import maker
 from countersign.decision.retention import claims_of
 from countersign.kube.api import Api
-from countersign.kube.document import JsonObject, items, strings, text
+from countersign.kube.document import JsonObject, items, name_of, strings, text, uid_of
 from countersign.resources.guarded_kinds import CLAIMS, NOTED
 from countersign.resources.kept import parse_volume
 from countersign.resources.types import GroupResource
@@ -54,10 +54,8 @@ class Makers:
         }
         if len(claims) + len(owners) > _MOST:
             return {"": ""}
-        found = {await self._of(each): text(each, "metadata", "name") for each in objects}
-        return found | {
-            await self._of_claim(claim): text(claim, "metadata", "name") for claim in claims
-        }
+        found = {await self._of(each): name_of(each) for each in objects}
+        return found | {await self._of_claim(claim): name_of(claim) for claim in claims}
 
     async def _of(self, document: JsonObject) -> str:
         marked = _marked(document)
@@ -75,12 +73,12 @@ class Makers:
         volume = await self._volume(name) if name else None
         if volume is not None and not _is_younger(volume, claim):
             return ""
-        above = [each for each in self._sets if claims_of(each, [text(claim, "metadata", "name")])]
+        above = [each for each in self._sets if claims_of(each, [name_of(claim)])]
         mark = parse_volume(volume).mark if volume else None
         if (
             mark
             and mark.maker
-            and mark.uid == text(claim, "metadata", "uid")
+            and mark.uid == uid_of(claim)
             and not _marked(claim)
             and not items(claim, "metadata", "ownerReferences")
         ):
@@ -95,7 +93,7 @@ class Makers:
 def as_set(document: JsonObject) -> JsonObject:
     """The parts of a StatefulSet that identify its claims and its creator."""
     names = [
-        {"metadata": {"name": text(each, "metadata", "name")}}
+        {"metadata": {"name": name_of(each)}}
         for each in items(document, "spec", "volumeClaimTemplates")
     ]
     return {**what_owns(document), "spec": {"volumeClaimTemplates": names}}

@@ -11,7 +11,16 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from countersign.kube.api import Api, ApiError
-from countersign.kube.document import JsonObject, items, mapping, strings, text
+from countersign.kube.document import (
+    JsonObject,
+    items,
+    mapping,
+    name_of,
+    namespace_of,
+    strings,
+    text,
+    uid_of,
+)
 from countersign.kube.errors import UnableError
 from countersign.resources.data_owners import DATA_OWNERS
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON
@@ -90,9 +99,7 @@ class Ancestry:
                     found[""] = _Owner(unclear=f"more than {_MOST} owners")
                     break
                 if uid not in self._known:
-                    self._known[uid] = await self._owner(
-                        reference, text(dependant, "metadata", "namespace")
-                    )
+                    self._known[uid] = await self._owner(reference, namespace_of(dependant))
                 found[uid] = self._known[uid]
                 waiting.append(found[uid].document)
         owners = tuple(each.target for each in found.values() if each.target is not None)
@@ -118,7 +125,7 @@ class Ancestry:
             return _Owner(target, unclear=str(target.kind))
         return (
             _Owner(target, what_owns(live))
-            if live is not None and text(live, "metadata", "uid") == target.uid
+            if live is not None and uid_of(live) == target.uid
             else _Owner()
         )
 
@@ -206,13 +213,11 @@ async def claims_under(
 
     # An OpenShift project is another form of its namespace, with the same UID.
     deleted = {
-        text(each, "metadata", "name")
-        for each in namespaces
-        if text(each, "metadata", "uid") == target.uid or await is_owned(each)
+        name_of(each) for each in namespaces if uid_of(each) == target.uid or await is_owned(each)
     }
     going, touched = [], {*deleted}
     for claim in claims:
-        namespace, name = text(claim, "metadata", "namespace"), text(claim, "metadata", "name")
+        namespace, name = namespace_of(claim), name_of(claim)
         labelled = (
             known is not None
             and strings(claim, "metadata", "labels").get(known.label) == target.name

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from countersign.decision.page import Page
 from countersign.decision.queues import Queues
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, name_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.resources import schema as wire
 from countersign.resources.names import (
@@ -78,7 +78,7 @@ class ClusterStore:
         that the store has not kept so far.
         """
         known = len(self._selecting)
-        name = text(document, "metadata", "name")
+        name = name_of(document)
         self._remove(plural, name)
         if event != "DELETED":
             self._put(plural, name, document)

@@ -14,7 +14,7 @@ from countersign.decision.queues import of_requester
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import ApprovalRefused, Fault
-from countersign.kube.document import JsonObject, mapping, text
+from countersign.kube.document import JsonObject, mapping, uid_of
 from countersign.resources.digests import digest_deleted, sha256
 from countersign.resources.guarded_kinds import SCALED, SETTINGS
 from countersign.resources.types import Change, ChangeRequest
@@ -67,11 +67,7 @@ def is_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
     ends = (
         request.operation == Operation.DELETE or request.is_stop
     ) and request.target.kind not in SETTINGS
-    return (
-        ends
-        and text(live, "metadata", "uid") == request.target.uid
-        and not fits(request, live or {})
-    )
+    return ends and uid_of(live) == request.target.uid and not fits(request, live or {})
 
 
 def check_target(request: ChangeRequest, live: JsonObject | None) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, name_of, uid_of
 from countersign.resources.types import GroupResource
 
 
@@ -58,8 +58,8 @@ class Request:
         generic registry, DeleteCollection).
         """
         subject = self.old_object if self.old_object is not None else self.object
-        return self.name or text(subject, "metadata", "name")
+        return self.name or name_of(subject)
 
     @property
     def target_uid(self) -> str:
-        return text(self.old_object, "metadata", "uid")
+        return uid_of(self.old_object)

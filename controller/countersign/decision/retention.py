@@ -7,7 +7,7 @@ created.
 
 from collections.abc import Iterable
 
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, text
 
 POLICY = ("spec", "persistentVolumeClaimRetentionPolicy")
 
@@ -30,9 +30,9 @@ def claims_of(stateful_set: JsonObject, claims: Iterable[str]) -> tuple[str, ...
 
     Their names have the form TEMPLATE-SET-ORDINAL.
     """
-    name = text(stateful_set, "metadata", "name")
+    name = name_of(stateful_set)
     stems = {
-        f"{text(template, 'metadata', 'name')}-{name}"
+        f"{name_of(template)}-{name}"
         for template in items(stateful_set, "spec", "volumeClaimTemplates")
     }
     return tuple(

@@ -5,10 +5,13 @@ Real and fake implementations pass one contract suite.
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from datetime import datetime
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
+
+METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+"""`accept` for a list of which we only need the metadata."""
 
 
 class ApiError(CountersignError):

@@ -33,7 +33,7 @@ def parse(raw: bytes | bytearray | str) -> Any:
     into one).
     """
     try:
-        return json.loads(raw, parse_float=Number, parse_constant=_no_constant)
+        return json.loads(raw, parse_float=Number, parse_constant=no_constant)
     except RecursionError as error:
         raise ValueError("JSON is nested too deeply") from error
 
@@ -84,5 +84,22 @@ def items(tree: Any, *path: str) -> Sequence[Any]:
     return value if isinstance(value, list | tuple) else ()
 
 
-def _no_constant(name: str) -> Any:
+def name_of(document: JsonObject | None) -> str:
+    return text(document, "metadata", "name")
+
+
+def namespace_of(document: JsonObject | None) -> str:
+    return text(document, "metadata", "namespace")
+
+
+def uid_of(document: JsonObject | None) -> str:
+    return text(document, "metadata", "uid")
+
+
+def full_name_of(document: JsonObject | None) -> str:
+    """NAMESPACE/NAME; /NAME for an object without a namespace."""
+    return f"{namespace_of(document)}/{name_of(document)}"
+
+
+def no_constant(name: str) -> Any:
     raise ValueError(f"{name} is not JSON")

@@ -6,7 +6,7 @@ Uninstalling deletes it, and the garbage collector the rest.
 from typing import Final
 
 from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import Json, JsonObject, text
+from countersign.kube.document import Json, JsonObject, uid_of
 
 # The chart's ClusterRole whose deletion takes every guard with it.
 OWNER: Final = "countersign-operator"
@@ -41,4 +41,4 @@ class ChartRole:
             role = await self._api.get(_PATH)
         except NotFoundError:
             return []
-        return [owner_reference(text(role, "metadata", "uid"))]
+        return [owner_reference(uid_of(role))]

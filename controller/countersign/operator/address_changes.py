@@ -10,14 +10,13 @@ from pathlib import Path
 
 from countersign.alerts.address_book import Address, AddressBook, parse_book, read_folder
 from countersign.alerts.known_addresses import KnownAddresses
-from countersign.alerts.messages import Notice, Notices, Post
+from countersign.alerts.messages import Notices, Post, environment_notice
 from countersign.alerts.outbox import Delivery, Outbox
 from countersign.alerts.wording import added, removed
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.operator.operator_metrics import UpkeepMetrics
-from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
-from countersign.resources.types import Target
+from countersign.resources.names import DEFAULT_ENVIRONMENT
 
 _log = logging.getLogger(__name__)
 
@@ -91,8 +90,7 @@ class AddressChanges:
         if is_new:
             return
         uid = snapshot.default.meta.uid if snapshot.default else ""
-        about = Target(GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=uid)
         sentence = f"An address of {address.name} was removed, or is not valid any more. Notifications no longer go there."
         await self._notices.tell(
-            Notice("ProtectedEnvironment", about, "AddressRemoved", sentence, warning=True)
+            environment_notice(DEFAULT_ENVIRONMENT, uid, "AddressRemoved", sentence)
         )

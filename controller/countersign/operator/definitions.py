@@ -13,7 +13,7 @@ import logging
 from typing import Any, Final
 
 from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.resources.crds import manifests
 
 _COLLECTION: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -86,7 +86,7 @@ class PackagedDefinitions:
             return True
         if kept:  # an empty list changes nothing
             try:
-                name = text(live, "metadata", "name")
+                name = name_of(live)
                 await self._api.replace(
                     f"{_COLLECTION}/{name}",
                     {**live, "metadata": {**live["metadata"], "managedFields": kept}},

@@ -10,7 +10,7 @@ from typing import Final
 
 from countersign.alerts.messages import Condition, Report, Statuses
 from countersign.cluster_state.views import State
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, name_of, namespace_of
 from countersign.kube.owner import OWNER
 
 _UNKNOWN: Final = Condition(
@@ -35,11 +35,7 @@ class Farewell:
 
     def hear(self, event: str, document: JsonObject) -> None:
         """Take an event on a RoleBinding."""
-        if (
-            event == "DELETED"
-            and (text(document, "metadata", "namespace"), text(document, "metadata", "name"))
-            == self._binding
-        ):
+        if event == "DELETED" and (namespace_of(document), name_of(document)) == self._binding:
             self._gone.set()
 
     async def run(self) -> None:

@@ -4,15 +4,15 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Final
 
-from countersign.alerts.messages import Condition, News, Notice, Notices, record
+from countersign.alerts.messages import Condition, News, Notices, environment_notice, record
 from countersign.alerts.wording import harmless
 from countersign.audit.record import DecisionLog
 from countersign.decision.emergency import GLASS_LASTS, describe, glass_is_broken
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.operator.operator_metrics import UpkeepMetrics
-from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
-from countersign.resources.types import Glass, ProtectedEnvironment, Target
+from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP
+from countersign.resources.types import Glass, ProtectedEnvironment
 
 _TITLES: Final[Mapping[str, str]] = {
     "GlassAnnounced": "Soon people will need no signatures",
@@ -80,11 +80,8 @@ class GlassWatch:
                 "\n".join([harmless(words), *command]),
             )
         )
-        about = Target(
-            GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid
-        )
         await self._notices.tell(
-            Notice("ProtectedEnvironment", about, reason, sentence, warning=True)
+            environment_notice(DEFAULT_ENVIRONMENT, default.meta.uid, reason, sentence)
         )
 
 

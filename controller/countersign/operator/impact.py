@@ -15,8 +15,18 @@ from typing import Final, TypeVar
 from countersign.cluster_state.views import LiveLook
 from countersign.decision.own_work import maker
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import Api
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.kube.api import METADATA_ONLY, Api
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    full_name_of,
+    items,
+    mapping,
+    name_of,
+    strings,
+    text,
+    uid_of,
+)
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.kube.times import render_time
 from countersign.operator.usage import (
@@ -44,7 +54,6 @@ T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
-_METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _COUNTED: Final[Mapping[str, str]] = {
     "pods": "/api/v1",
     "services": "/api/v1",
@@ -130,7 +139,7 @@ class ApiImpact:
         return await self._largest(
             "claims",
             f"{path}/persistentvolumeclaims",
-            lambda claim: _claim(claim) if _full_name(claim) in named else None,
+            lambda claim: _claim(claim) if full_name_of(claim) in named else None,
         )
 
     async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
@@ -156,7 +165,7 @@ class ApiImpact:
                 if request.operation == "DELETE" or request.is_stop
                 else None
             )
-            if live is None or text(live, "metadata", "uid") != target.uid:
+            if live is None or uid_of(live) != target.uid:
                 return found
             found |= _made(target, live)
             around = await self._surroundings(_place(target, live))
@@ -225,7 +234,7 @@ class ApiImpact:
         )
 
     async def _count(self, path: str) -> int:
-        page = await self._api.get(path, query={"limit": "1"}, accept=_METADATA)
+        page = await self._api.get(path, query={"limit": "1"}, accept=METADATA_ONLY)
         remaining = mapping(page, "metadata").get("remainingItemCount")
         return len(items(page, "items")) + (remaining if isinstance(remaining, int) else 0)
 
@@ -289,7 +298,7 @@ def _claim(claim: JsonObject) -> _Loss:
     size = text(claim, "status", "capacity", "storage")
     return (
         bytes_in(size),
-        f"claim {_full_name(claim)}, {size or 'no volume yet'}",
+        f"claim {full_name_of(claim)}, {size or 'no volume yet'}",
         text(claim, "spec", "volumeName") if size else "",
     )
 
@@ -301,7 +310,7 @@ def _volume(volume: JsonObject) -> _Loss:
     known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
     return (
         bytes_in(size),
-        f"volume {text(volume, 'metadata', 'name')}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}",
+        f"volume {name_of(volume)}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}",
         "",
     )
 
@@ -319,10 +328,6 @@ def _load_balancer(service: JsonObject) -> _Loss | None:
     ]
     return (
         len(addresses),
-        f"load balancer {_full_name(service)}, {' and '.join(addresses) or 'no address yet'}",
+        f"load balancer {full_name_of(service)}, {' and '.join(addresses) or 'no address yet'}",
         "",
     )
-
-
-def _full_name(document: JsonObject) -> str:
-    return f"{text(document, 'metadata', 'namespace')}/{text(document, 'metadata', 'name')}"

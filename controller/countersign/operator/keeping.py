@@ -15,7 +15,7 @@ from countersign.cluster_state.views import LiveLook
 from countersign.decision.keeping import kept_for, takes_others_along
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import Json, text
+from countersign.kube.document import Json, uid_of
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time
 from countersign.operator.kept_afterwards import IN_FLIGHT, Afterwards
@@ -221,8 +221,7 @@ class KeptDeletions:
                 f"/api/v1/namespaces/{namespace}/{CLAIMS.resource}", timeout=_SECONDS
             )
             for claim in part.objects
-            if text(claim, "metadata", "uid") in uids
-            and (target.kind == CLAIMS or not is_scratch(claim))
+            if uid_of(claim) in uids and (target.kind == CLAIMS or not is_scratch(claim))
         ]
         listed = {each.name: _as_json(each) for each in (record.volumes if record else ())}
         said = {

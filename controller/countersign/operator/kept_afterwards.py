@@ -13,7 +13,7 @@ from countersign.alerts.messages import Condition, Report, Statuses
 from countersign.cluster_state.views import LiveLook
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.kube.document import Json, text
+from countersign.kube.document import Json, text, uid_of
 from countersign.kube.errors import UnableError
 from countersign.kube.times import render_time
 from countersign.operator.kept_objects import KeptObjects, for_each
@@ -172,9 +172,7 @@ class Afterwards:
             live = await self._live.target(target, timeout=_SECONDS)
         except UnableError:
             return False
-        return text(live, "metadata", "uid") == target.uid and not text(
-            live, "metadata", "deletionTimestamp"
-        )
+        return uid_of(live) == target.uid and not text(live, "metadata", "deletionTimestamp")
 
     async def _bring_back(
         self, record: KeptRecord, request: ChangeRequest | None, now: datetime
@@ -244,9 +242,7 @@ class Afterwards:
             live = await self._api.get(f"/api/v1/namespaces/{namespace}")
         except NotFoundError:
             return False
-        return text(live, "metadata", "uid") in record.undo and not text(
-            live, "metadata", "deletionTimestamp"
-        )
+        return uid_of(live) in record.undo and not text(live, "metadata", "deletionTimestamp")
 
     async def _let_go(self, volume: Volume) -> None:
         """Give the volume its old policy back.

@@ -10,12 +10,21 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from datetime import datetime
 from typing import Final, Protocol, TypeVar
 
+from countersign.cluster_state.informer import version_number
 from countersign.history.entry import Place, pack, store_of
 from countersign.history.fields import APPLIED
 from countersign.history.kinds import CLAIMS
 from countersign.history.manifests import manifest
 from countersign.kube.api import Api, ConflictError, NotFoundError
-from countersign.kube.document import Json, JsonObject, canonical, parse, text
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    canonical,
+    name_of,
+    namespace_of,
+    parse,
+    text,
+)
 from countersign.kube.times import render_time
 from countersign.resources.kept import (
     OBJECTS,
@@ -85,7 +94,7 @@ class KeptObjects:
         )
 
     def _hear_volume(self, event: str, document: JsonObject) -> None:
-        name = text(document, "metadata", "name")
+        name = name_of(document)
         before = self.volumes.get(name)
         if event == "DELETED":
             self.volumes.pop(name, None)
@@ -94,7 +103,7 @@ class KeptObjects:
             if (
                 before is not None
                 and before.uid == volume.uid
-                and _number(before.version) > _number(volume.version)
+                and version_number(before.version) > version_number(volume.version)
             ):
                 return  # the watch is behind the answer to our own write
             self.volumes[name] = volume
@@ -104,7 +113,7 @@ class KeptObjects:
             self._wake()
 
     def _hear_record(self, event: str, document: JsonObject) -> None:
-        name, record = text(document, "metadata", "name"), parse_record(document)
+        name, record = name_of(document), parse_record(document)
         if event == "DELETED" or record is None:
             if self.records.pop(name, None) is None:
                 return
@@ -211,9 +220,7 @@ class KeptObjects:
 
 
 def _place(claim: JsonObject) -> Place:
-    return Place(
-        "", "v1", CLAIMS, text(claim, "metadata", "namespace"), text(claim, "metadata", "name")
-    )
+    return Place("", "v1", CLAIMS, namespace_of(claim), name_of(claim))
 
 
 def _manifest(claim: JsonObject) -> Json:
@@ -226,7 +233,3 @@ def _manifest(claim: JsonObject) -> Json:
 async def for_each(things: Sequence[T], step: Callable[[T], Awaitable[None]]) -> None:
     for start in range(0, len(things), _AT_ONCE):
         await asyncio.gather(*map(step, things[start : start + _AT_ONCE]))
-
-
-def _number(version: str) -> int:
-    return int(version) if version.isdecimal() else 0

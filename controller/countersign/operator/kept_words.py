@@ -9,8 +9,8 @@ from typing import Final
 from countersign.cluster_state.makers import roots
 from countersign.decision.keeping import UNKEPT, takes_others_along
 from countersign.history.kinds import RUN_ONCE, UNSEEN_GROUPS
-from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import items, mapping, text
+from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
+from countersign.kube.document import items, mapping, name_of, text
 from countersign.resources.data_owners import data_of
 from countersign.resources.guarded_kinds import (
     DEFINITIONS,
@@ -25,7 +25,6 @@ from countersign.resources.types import GroupResource, Target
 
 _VOLUME: Final = GroupResource("", "persistentvolumes")
 _SECRETS: Final = GroupResource("", "secrets")
-_METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _SECONDS: Final = 10.0
 _MOST_NAMED: Final = 5
 
@@ -76,9 +75,9 @@ async def not_in_history(api: Api, target: Target, *, keeps: bool, secrets: bool
     if target.kind != NAMESPACES:
         return lost
     pods = [
-        f"Pod {text(pod, 'metadata', 'name')}, which has no controller"
+        f"Pod {name_of(pod)}, which has no controller"
         async for part in api.parts(
-            f"/api/v1/namespaces/{target.name}/pods", accept=_METADATA, timeout=_SECONDS
+            f"/api/v1/namespaces/{target.name}/pods", accept=METADATA_ONLY, timeout=_SECONDS
         )
         for pod in part.objects
         if not any(owner.get("controller") for owner in items(pod, "metadata", "ownerReferences"))
@@ -97,7 +96,9 @@ async def not_in_history(api: Api, target: Target, *, keeps: bool, secrets: bool
                 path = f"/apis/{text(served[group], 'groupVersion')}/namespaces/{target.name}/{resource}"
                 lost += (
                     [f"its {words}"]
-                    if items(await api.get(path, query={"limit": "1"}, accept=_METADATA), "items")
+                    if items(
+                        await api.get(path, query={"limit": "1"}, accept=METADATA_ONLY), "items"
+                    )
                     else []
                 )
     return list(dict.fromkeys(lost))
@@ -129,8 +130,8 @@ async def unkept(api: Api, volumes: Mapping[str, Volume], target: Target) -> tup
     found = []
     for kind in sorted(UNKEPT & served.keys(), key=str):
         path = f"{served[kind]}/namespaces/{target.name}/{kind.resource}"
-        page = await api.get(path, query={"limit": str(_MOST_NAMED)}, accept=_METADATA)
-        found += [data_of(kind, text(each, "metadata", "name")) for each in items(page, "items")]
+        page = await api.get(path, query={"limit": str(_MOST_NAMED)}, accept=METADATA_ONLY)
+        found += [data_of(kind, name_of(each)) for each in items(page, "items")]
         if more := mapping(page, "metadata").get("remainingItemCount"):
             found.append(f"and {more} more {kind.resource}")
     return tuple(found)

@@ -18,7 +18,7 @@ from countersign.decision.quorum import Standing, standing
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.operator.impact import ApiImpact
 from countersign.operator.keeping import KeptDeletions
@@ -36,13 +36,12 @@ from countersign.operator.request_status import (
 )
 from countersign.resources.digests import digest_deleted, digest_written
 from countersign.resources.guarded_kinds import NAMESPACES
-from countersign.resources.names import GROUP, VERSION
+from countersign.resources.names import API_ROOT
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
 from countersign.resources.types import Approval, ChangeRequest, Registration
 
 _log = logging.getLogger(__name__)
 
-_ROOT: Final = f"/apis/{GROUP}/{VERSION}"
 
 _ENDED: Final = frozenset({Outcome.REJECTED, Outcome.EXECUTED, Outcome.EXPIRED})
 
@@ -127,7 +126,7 @@ class Lifecycle:
 
         It shows that a change was executed, even if somebody changes the setting again at once.
         """
-        uid = text(document, "metadata", "uid")
+        uid = uid_of(document)
         if event == "DELETED":
             self._current.pop(uid, None)
             return
@@ -143,7 +142,7 @@ class Lifecycle:
         Only updates with an open request are remembered, since agents may write namespaces very
         often.
         """
-        name = text(document, "metadata", "name")
+        name = name_of(document)
         if (
             any(name == asked for asked, _ in self._asked)
             and (name, digest := digest_written(document)) in self._asked
@@ -407,7 +406,7 @@ class Lifecycle:
 
     async def _delete(self, plural: str, name: str, uid: str) -> None:
         try:
-            await self._api.delete(f"{_ROOT}/{plural}/{name}", uid=uid)
+            await self._api.delete(f"{API_ROOT}/{plural}/{name}", uid=uid)
         except NotFoundError:
             return
 

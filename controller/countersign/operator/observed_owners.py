@@ -13,7 +13,7 @@ from typing import Final
 
 from countersign.alerts.messages import Condition
 from countersign.cluster_state.owners import Ancestry, what_owns
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, full_name_of, items
 from countersign.resources.data_owners import Observed
 from countersign.resources.guarded_kinds import BUILT_IN
 from countersign.resources.names import GROUP
@@ -49,7 +49,7 @@ class DataOwners:
         self.observed = Observed()
 
     def hear(self, event: str, document: JsonObject) -> None:
-        key = f"{text(document, 'metadata', 'namespace')}/{text(document, 'metadata', 'name')}"
+        key = full_name_of(document)
         known = self._owned.pop(key, None)
         if event == "DELETED" or not items(document, "metadata", "ownerReferences"):
             return

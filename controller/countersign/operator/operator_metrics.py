@@ -1,6 +1,7 @@
 """Prometheus metrics of the operator."""
 
 from collections.abc import Mapping
+from functools import partial
 
 from prometheus_client import (
     CONTENT_TYPE_LATEST,
@@ -18,97 +19,75 @@ class UpkeepMetrics:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no annotation for it
         self._registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
-        Gauge(
-            "countersign_build_info", "The running version.", ["version"], registry=self._registry
-        ).labels(version).set(1)
-        self._leading = Gauge(
-            "countersign_operator_leading",
-            "1 while this process holds the Lease.",
-            registry=self._registry,
+        gauge = partial(Gauge, registry=self._registry)
+        counter = partial(Counter, registry=self._registry)
+        gauge("countersign_build_info", "The running version.", ["version"]).labels(version).set(1)
+        self._leading = gauge(
+            "countersign_operator_leading", "1 while this process holds the Lease."
         )
-        self._repairs = Counter(
+        self._repairs = counter(
             "countersign_guard_repairs_total",
             "Guards restored after tampering, by kind of change.",
             ["guard", "what"],
-            registry=self._registry,
         )
-        self._locked = Gauge(
-            "countersign_locked_down",
-            "1 while agents are locked down after tampering.",
-            registry=self._registry,
+        self._locked = gauge(
+            "countersign_locked_down", "1 while agents are locked down after tampering."
         )
-        self._glass = Gauge(
+        self._glass = gauge(
             "countersign_glass_broken",
             "1 while the glass is broken, so that people need no signatures.",
-            registry=self._registry,
         )
-        self._unreachable = Gauge(
+        self._unreachable = gauge(
             "countersign_webhook_unreachable",
             "1 while the API server gets no answer from the webhook.",
-            registry=self._registry,
         )
-        self._rounds = Counter(
-            "countersign_operator_reconciles_total",
-            "Reconcile rounds, by result.",
-            ["result"],
-            registry=self._registry,
+        self._rounds = counter(
+            "countersign_operator_reconciles_total", "Reconcile rounds, by result.", ["result"]
         )
         self._succeeded: dict[str, float] = {}
-        self._last = Gauge(
+        self._last = gauge(
             "countersign_operator_last_success_timestamp_seconds",
             "When reconciling last succeeded (Unix time).",
-            registry=self._registry,
         )
-        self._left = Counter(
+        self._left = counter(
             "countersign_namespaces_left_total",
             "Namespaces that left an environment, by environment.",
             ["environment"],
-            registry=self._registry,
         )
-        self._weakened = Counter(
+        self._weakened = counter(
             "countersign_protection_weakened_total",
             "Changes that removed protection or registered a key, by resource.",
             ["kind"],
-            registry=self._registry,
         )
         for kind in ("agentidentities", "protectedenvironments", "reviewers"):
             self._weakened.labels(kind)
-        self._held = Gauge(
-            "countersign_agent_held",
-            "1 if an agent has no direct bypass.",
-            ["agent"],
-            registry=self._registry,
+        self._held = gauge(
+            "countersign_agent_held", "1 if an agent has no direct bypass.", ["agent"]
         )
-        self._satisfiable = Gauge(
+        self._satisfiable = gauge(
             "countersign_environment_satisfiable",
             "1 if more people could sign for an environment than must.",
             ["environment"],
-            registry=self._registry,
         )
-        self._expiry = Gauge(
+        self._expiry = gauge(
             "countersign_certificate_expiry_timestamp_seconds",
             "When the webhook's certificate expires (Unix time); 0 without a valid certificate, and on standbys.",
-            registry=self._registry,
         )
-        self._good = Gauge(
-            "countersign_certificate_good",
-            "1 while the webhook's certificate is valid.",
-            registry=self._registry,
+        self._good = gauge(
+            "countersign_certificate_good", "1 while the webhook's certificate is valid."
         )
         for result in ("done", "failed"):
             self._rounds.labels(result)
-        self._notifications = Counter(
+        self._notifications = counter(
             "countersign_notifications_total",
             "Messages to people, by result. Failed ones are retried.",
             ["result"],
-            registry=self._registry,
         )
         for result in ("sent", "failed"):
             self._notifications.labels(result)
-        self._failing = Gauge(
+        self._failing = gauge(
             "countersign_notification_addresses_failing",
             "Addresses that are invalid or did not take the last message.",
-            registry=self._registry,
         )
 
     def leading(self, leads: bool) -> None:

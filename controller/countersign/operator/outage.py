@@ -9,12 +9,17 @@ import asyncio
 from collections.abc import Callable, Collection
 from typing import Final, Protocol
 
-from countersign.alerts.messages import Condition, Notice, Notices
+from countersign.alerts.messages import Condition, Notices, environment_notice
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock, NotFoundError
 from countersign.operator.operator_metrics import UpkeepMetrics
-from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, HEARD, HEARTBEAT, VERSION
-from countersign.resources.types import Target
+from countersign.resources.names import (
+    API_ROOT,
+    DEFAULT_ENVIRONMENT,
+    GROUP,
+    HEARD,
+    HEARTBEAT,
+)
 
 EVERY: Final = 5.0
 AGAIN: Final = 1.0
@@ -25,7 +30,7 @@ FAILURES: Final = 2
 A single one may be a replica that just stopped.
 """
 
-_PATH: Final = f"/apis/{GROUP}/{VERSION}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
+_PATH: Final = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
 _TIMEOUT: Final = 5.0  # longer than the API server waits for the webhook
 _UNANSWERED: Final = f'failed calling webhook "{HEARTBEAT}.{GROUP}"'
 _NOT_ASKED: Final = (
@@ -119,10 +124,13 @@ class Outage:
         self._meter.unreachable(not now.holds)
         before, self._was = self._was, now.holds
         if default is not None and before is not None and now.holds != before:
-            about = Target(
-                GROUP, VERSION, "protectedenvironments", DEFAULT_ENVIRONMENT, uid=default.meta.uid
-            )
             reason = "WebhookReachable" if now.holds else now.reason
             await self._notices.tell(
-                Notice("ProtectedEnvironment", about, reason, now.message, warning=not now.holds)
+                environment_notice(
+                    DEFAULT_ENVIRONMENT,
+                    default.meta.uid,
+                    reason,
+                    now.message,
+                    warning=not now.holds,
+                )
             )

@@ -10,7 +10,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, Protocol
 
-from countersign.alerts.messages import Condition, Notice, Notices, Report, Statuses
+from countersign.alerts.messages import (
+    Condition,
+    Notices,
+    Report,
+    Statuses,
+    environment_notice,
+)
 from countersign.decision.registration import registration_is_closed
 from countersign.decision.setting_validation import able_to_sign
 from countersign.decision.snapshot import Snapshot
@@ -20,19 +26,17 @@ from countersign.policies.last_reviewers import is_stuck
 from countersign.resources.levels import level_of
 from countersign.resources.names import (
     ALL_AGENTS,
+    API_ROOT,
     DEFAULT_ENVIRONMENT,
-    GROUP,
     LABEL_ACCOUNTS,
     LABEL_PROTECTED,
     MANUAL,
-    VERSION,
 )
 from countersign.resources.types import (
     AgentIdentity,
     ProtectedEnvironment,
     Registration,
     Reviewer,
-    Target,
 )
 
 
@@ -67,7 +71,7 @@ class AuthorizerFiles(Protocol):
 
 _log = logging.getLogger(__name__)
 
-_ENVIRONMENTS: Final = f"/apis/{GROUP}/{VERSION}/protectedenvironments"
+_ENVIRONMENTS: Final = f"{API_ROOT}/protectedenvironments"
 
 
 @dataclass(frozen=True, slots=True)
@@ -340,15 +344,8 @@ class Protection:
         self._meter.satisfiable(self._satisfiable)
         for meta, condition in found:
             if before.get(meta.name) and not condition.holds:
-                about = Target(GROUP, VERSION, "protectedenvironments", meta.name, uid=meta.uid)
                 await self._notices.tell(
-                    Notice(
-                        "ProtectedEnvironment",
-                        about,
-                        condition.reason,
-                        condition.message,
-                        warning=True,
-                    )
+                    environment_notice(meta.name, meta.uid, condition.reason, condition.message)
                 )
 
     async def _close_registration(self) -> None:

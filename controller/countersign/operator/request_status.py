@@ -11,7 +11,7 @@ from countersign.decision.quorum import Phase, Standing, Tally
 from countersign.decision.registration import was_approved
 from countersign.decision.replicas import is_outdated, replicas_of
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, mapping, text
+from countersign.kube.document import JsonObject, mapping, text, uid_of
 from countersign.resources.digests import digest_deleted, digest_written
 from countersign.resources.guarded_kinds import NAMESPACES, SCALED, SERVICES
 from countersign.resources.names import GROUP, OUTDATED, VERSION
@@ -53,7 +53,7 @@ class Seen:
 
 def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:
     """Whether a live object shows that a change was executed."""
-    same = live is not None and text(live, "metadata", "uid") == request.target.uid
+    same = live is not None and uid_of(live) == request.target.uid
     match request.operation:
         case "DELETE":
             going = not same or bool(text(live, "metadata", "deletionTimestamp"))

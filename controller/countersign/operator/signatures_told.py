@@ -15,7 +15,7 @@ from countersign.alerts.outbox import Outbox
 from countersign.alerts.wording import signed_in_your_name
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, name_of, text
 from countersign.kube.times import render_time
 
 _NEWS_FOR: Final = timedelta(minutes=5)
@@ -34,7 +34,7 @@ class SignaturesTold:
     def observe(self, event: str, document: JsonObject) -> None:
         """Take an event on an Approval."""
         if event == "ADDED":
-            self._new[text(document, "metadata", "name")] = text(document, "spec", "changeRequest")
+            self._new[name_of(document)] = text(document, "spec", "changeRequest")
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Raises the last ApiError at the end."""

@@ -18,8 +18,9 @@ from countersign.decision.needless import environments_now
 from countersign.decision.quorum import tally
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, items, strings, text
+from countersign.kube.document import JsonObject, items, name_of, strings, text
 from countersign.kube.times import parse_time
+from countersign.kube.words import listed
 from countersign.resources.names import ANNOTATION_REASON, GROUP
 from countersign.resources.outcomes import Outcome
 from countersign.resources.types import ChangeRequest, Reviewer
@@ -64,7 +65,7 @@ class PeopleTold:
 
     def observe(self, event: str, document: JsonObject) -> None:
         """Take an event on a change request: the agent's reason is an annotation."""
-        name = text(document, "metadata", "name")
+        name = name_of(document)
         self._reasons.pop(name, None)
         self._changed.add(name)
         if event != "DELETED" and (
@@ -211,7 +212,7 @@ def _condition(telling: _Telling) -> Condition:
         ("Not told, because sending failed", _names(delivery.failed | delivery.left)),
         ("Not told, because they have no address", telling.without_address),
     )
-    message = " ".join(f"{what}: {_listed(names)}." for what, names in sentences if names)
+    message = " ".join(f"{what}: {listed(names, _NAMED)}." for what, names in sentences if names)
     holds = (
         bool(delivery.reached)
         and not delivery.failed
@@ -220,12 +221,6 @@ def _condition(telling: _Telling) -> Condition:
     )
     return Condition(
         CONDITION, holds=holds, reason=telling.stage, message=message or "There was nobody to tell."
-    )
-
-
-def _listed(names: Sequence[str]) -> str:
-    return ", ".join(names[:_NAMED]) + (
-        f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
     )
 
 

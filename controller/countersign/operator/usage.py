@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from countersign.kube.document import JsonObject, items, mapping, strings, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, strings, text
 from countersign.kube.words import listed
 from countersign.resources.use import Use
 
@@ -55,7 +55,7 @@ class Door:
 
 
 def runner_of(kind: str, document: JsonObject) -> Runner:
-    name, spec = text(document, "metadata", "name"), mapping(document, "spec")
+    name, spec = name_of(document), mapping(document, "spec")
     pod = (
         document
         if kind == "pod"
@@ -99,7 +99,7 @@ def door_of(document: JsonObject) -> Door:
     hosts += [text(each, "hostname") for each in items(spec, "listeners")]
     backends = frozenset(_named(spec, ("service",)))
     return Door(
-        text(document, "metadata", "name"),
+        name_of(document),
         strings(spec, "selector"),
         list(dict.fromkeys(filter(None, hosts))),
         backends,

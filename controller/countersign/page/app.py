@@ -17,6 +17,7 @@ from pydantic import Base64Bytes, BaseModel, Field
 from starlette.exceptions import HTTPException
 
 from countersign.kube.api import ApiError, Clock
+from countersign.kube.document import name_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.page import session
@@ -26,7 +27,6 @@ from countersign.page.signing import Desk
 from countersign.page.views import Views, Wanted, static_file
 from countersign.resources.names import MOST_AT_ONCE
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.reviewing.change_requests import name_of
 from countersign.reviewing.printable import printable
 from countersign.signatures.passkey import Answer
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeVar
 
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP
 from countersign.resources.outcomes import Outcome
@@ -16,7 +16,6 @@ from countersign.reviewing.change_requests import (
     change_of,
     latest_rounds,
     message_of,
-    name_of,
     outcome_of,
 )
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key

@@ -12,11 +12,11 @@ from typing import Final, TypeVar
 
 from countersign.decision.votes import signature_namespace
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, name_of
 from countersign.kube.errors import CountersignError
 from countersign.page.book import Book
 from countersign.page.session import signature_of
-from countersign.resources.names import GROUP, VERSION
+from countersign.resources.names import API_ROOT
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
 from countersign.reviewing.approvals import (
     approval_of,
@@ -24,7 +24,6 @@ from countersign.reviewing.approvals import (
     under_another_name,
     why_refused,
 )
-from countersign.reviewing.change_requests import name_of
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_signature import wrap
 from countersign.signatures.statement_list import line_of, render_list
@@ -33,7 +32,6 @@ T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
-_ROOT: Final = f"/apis/{GROUP}/{VERSION}"
 _COUNTING: Final = 5.0
 """The most seconds to wait until the operator has counted a signature."""
 _POLL: Final = 0.1
@@ -82,7 +80,7 @@ class Desk:
             raise SigningError("This is no name of a change request.")
         try:
             return await _at_once(
-                [partial(self._api.get, f"{_ROOT}/changerequests/{name}") for name in names]
+                [partial(self._api.get, f"{API_ROOT}/changerequests/{name}") for name in names]
             )
         except NotFoundError:
             raise SigningError(
@@ -155,9 +153,9 @@ class Desk:
         approval = approval_of(name, reviewer, verdict, comment, signature, lines)
         try:
             try:
-                await self._api.create(f"{_ROOT}/approvals", approval)
+                await self._api.create(f"{API_ROOT}/approvals", approval)
             except ConflictError:
-                await self._api.create(f"{_ROOT}/approvals", under_another_name(approval))
+                await self._api.create(f"{API_ROOT}/approvals", under_another_name(approval))
         except ApiError as error:
             _log.warning("the Approval of %s for %s was not taken: %s", reviewer, name, error)
             return (

@@ -20,7 +20,7 @@ from markupsafe import Markup
 from pydantic import BaseModel, Field
 
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.page.book import Book, Filter
 from countersign.page.signing import challenge, to_sign
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
@@ -33,7 +33,6 @@ from countersign.reviewing.change_requests import (
     in_short,
     message_of,
     missing_of,
-    name_of,
     outcome_of,
     signed_of,
     signers_of,

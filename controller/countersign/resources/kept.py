@@ -14,9 +14,11 @@ from countersign.kube.document import (
     canonical,
     items,
     mapping,
+    name_of,
     parse,
     strings,
     text,
+    uid_of,
 )
 from countersign.kube.times import parse_time, render_time
 from countersign.resources.names import (
@@ -144,8 +146,8 @@ def parse_volume(document: JsonObject) -> Volume:
     spec, claim = mapping(document, "spec"), mapping(document, "spec", "claimRef")
     marked = LABEL_KEPT in strings(document, "metadata", "labels")
     return Volume(
-        name=text(document, "metadata", "name"),
-        uid=text(document, "metadata", "uid"),
+        name=name_of(document),
+        uid=uid_of(document),
         version=text(document, "metadata", "resourceVersion"),
         policy=text(spec, "persistentVolumeReclaimPolicy") or RETAIN,
         phase=text(document, "status", "phase"),
@@ -170,8 +172,8 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
     try:
         written = parse(text(document, "data", "record"))
         return KeptRecord(
-            name=text(document, "metadata", "name"),
-            uid=text(document, "metadata", "uid"),
+            name=name_of(document),
+            uid=uid_of(document),
             approved=parse_time(text(written, "approved")),
             until=parse_time(text(written, "until")),
             volumes=tuple(

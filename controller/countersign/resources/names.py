@@ -7,8 +7,11 @@ from typing import Final
 GROUP: Final = "kube-countersign.dev"
 VERSION: Final = "v1alpha1"
 API_VERSION: Final = f"{GROUP}/{VERSION}"
+API_ROOT: Final = f"/apis/{API_VERSION}"
 SIGNED_AS: Final = f"{GROUP}/v1alpha1"
 """Part of every signed text. It never changes."""
+
+RBAC: Final = "rbac.authorization.k8s.io"
 
 MOST_AT_ONCE: Final = 100
 """The most change requests that one signature may cover.

@@ -4,11 +4,10 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.document import Json, JsonObject, text
+from countersign.kube.document import Json, JsonObject, name_of, text
 from countersign.kube.errors import CountersignError, WireError
 from countersign.resources.names import API_VERSION, GROUP
 from countersign.resources.outcomes import ReviewerVerdict
-from countersign.reviewing.change_requests import name_of
 
 _LONGEST_NAME: Final = 253
 _ENDINGS: Final = {

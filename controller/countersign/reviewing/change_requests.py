@@ -9,6 +9,7 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from countersign.kube.document import JsonObject, canonical, items, mapping, text
+from countersign.kube.document import name_of as name_of  # noqa: PLC0414  # `undo` imports it from here
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import Outcome
@@ -73,10 +74,6 @@ def act_of(request: JsonObject) -> str:
 
 def round_of(request: JsonObject) -> int:
     return int(mapping(request, "spec").get("round", 1))
-
-
-def name_of(document: JsonObject) -> str:
-    return text(document, "metadata", "name")
 
 
 def change_of(request: JsonObject) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
 from countersign.resources.names import ANNOTATION_MEANWHILE, ANNOTATION_REASON
@@ -27,7 +27,6 @@ from countersign.reviewing.change_requests import (
     is_namespace,
     is_stop,
     missing_of,
-    name_of,
     outcome_of,
     round_of,
     signed_of,

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from difflib import get_close_matches
 from typing import Final
 
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, full_name_of, items, text
 from countersign.workstation.kubectl import Cluster, list_if_allowed
 from countersign.workstation.terminal import Terminal, yellow
 
@@ -23,14 +23,7 @@ def accounts_in(cluster: Cluster) -> frozenset[str] | None:
 
 
 def names_of(found: Collection[JsonObject] | None) -> frozenset[str] | None:
-    return (
-        None
-        if found is None
-        else frozenset(
-            f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}"
-            for each in found
-        )
-    )
+    return None if found is None else frozenset(full_name_of(each) for each in found)
 
 
 def absent_accounts(identity: JsonObject, accounts: Collection[str]) -> list[str]:

@@ -11,7 +11,7 @@ from difflib import unified_diff
 from functools import partial
 from typing import Any, Final
 
-from countersign.kube.document import Json, JsonObject, text
+from countersign.kube.document import Json, JsonObject, full_name_of, name_of, namespace_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import API_VERSION, MANUAL
 from countersign.workstation.accounts import warn_of_absent_accounts
@@ -88,17 +88,11 @@ def add(
     for change, old in zip(merged, live, strict=True):
         if change and old:
             _try_change(cluster, change)
-            terminal.say(
-                f"{text(change, 'kind')} {text(change, 'metadata', 'name')} exists. This changes:"
-            )
+            terminal.say(f"{text(change, 'kind')} {name_of(change)} exists. This changes:")
             _say_difference(
                 terminal, {key: old.get(key) for key in change if key != "metadata"}, change
             )
-    created = [
-        f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}"
-        for each in documents
-        if each["kind"] == "ServiceAccount"
-    ]
+    created = [full_name_of(each) for each in documents if each["kind"] == "ServiceAccount"]
     if identities := [each for each in new if each["kind"] == "AgentIdentity"]:
         warn_of_strangers(cluster, terminal, identities)
     for each in identities:
@@ -106,7 +100,7 @@ def add(
     if not yes and terminal.ask(f"Apply this to {context}? [y/N] ").lower() not in ("y", "yes"):
         raise CountersignError("Nothing was changed.")
     for document, change, old in zip(documents, merged, live, strict=True):
-        kind, name = text(document, "kind"), text(document, "metadata", "name")
+        kind, name = text(document, "kind"), name_of(document)
         if change and old:
             _change(cluster, change, old)
         elif change:
@@ -135,7 +129,7 @@ def _try_change(cluster: Cluster, document: JsonObject) -> None:
     """
     if document["apiVersion"] != API_VERSION:
         return
-    name, patch = text(document, "metadata", "name"), json.dumps({"spec": document["spec"]})
+    name, patch = name_of(document), json.dumps({"spec": document["spec"]})
     try:
         cluster.text(
             "patch",
@@ -154,12 +148,12 @@ def _stop_at_unknown_fields(document: JsonObject, error: KubectlError) -> None:
     if fields := re.findall(r'unknown field "(spec\.[^"]+)"', error.answer):
         raise CountersignError(
             f"This cluster has an older Countersign, which does not know {', '.join(fields)}. "
-            f"{document['kind']} {text(document, 'metadata', 'name')} was not written. Upgrade the cluster first: {MANUAL}upgrade.md"
+            f"{document['kind']} {name_of(document)} was not written. Upgrade the cluster first: {MANUAL}upgrade.md"
         ) from None
 
 
 def _wait_until_in_force(cluster: Cluster, document: JsonObject) -> None:
-    kind, name = text(document, "kind"), text(document, "metadata", "name")
+    kind, name = text(document, "kind"), name_of(document)
     try:
         cluster.text(
             "wait", "--for=condition=InForce", f"{_resource(document)}/{name}", "--timeout=60s"
@@ -179,12 +173,12 @@ def existing(cluster: Cluster, document: JsonObject) -> JsonObject:
 
     Raises KubectlError.
     """
-    namespace = text(document, "metadata", "namespace")
+    namespace = namespace_of(document)
     try:
         found: JsonObject = cluster.read(
             "get",
             _resource(document),
-            text(document, "metadata", "name"),
+            name_of(document),
             *([f"--namespace={namespace}"] if namespace else []),
         )
     except KubectlError as error:
@@ -227,7 +221,7 @@ def _change(cluster: Cluster, document: JsonObject, old: JsonObject) -> None:
     patch = {key: value for key, value in document.items() if key != "metadata"}
     if any(now.get(key) != old.get(key) for key in patch):
         raise CountersignError(
-            f"Somebody has changed {document['kind']} {text(document, 'metadata', 'name')} meanwhile. Run the command again."
+            f"Somebody has changed {document['kind']} {name_of(document)} meanwhile. Run the command again."
         )
     patch["metadata"] = {"resourceVersion": text(now, "metadata", "resourceVersion")}
     cluster.write("patch", document, "--type=merge", f"--patch={json.dumps(patch)}")

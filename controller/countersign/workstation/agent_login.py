@@ -22,7 +22,7 @@ from countersign.workstation.agent_token import (
     write_private,
 )
 from countersign.workstation.current_context import current_context
-from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.kubectl import Cluster, KubectlError, username_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ def check_login(cluster: Cluster, account: Account) -> str:
     """
     direct = "Choose a context that reaches the API server itself: --context NAME (`kubectl config get-contexts` lists them)."
     try:
-        seen = text(cluster.read("auth", "whoami"), "status", "userInfo", "username")
+        seen = username_of(cluster)
     except KubectlError as error:
         if f'"{account.username}"' in error.answer:
             # The agent may not use `whoami`, but the API server's error names its username.

@@ -4,13 +4,12 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.kube.document import Json
-from countersign.resources.names import ALL_AGENTS, API_VERSION, GROUP, LABEL_ACCOUNTS
+from countersign.resources.names import ALL_AGENTS, API_VERSION, GROUP, LABEL_ACCOUNTS, RBAC
 from countersign.workstation.resource_names import agent_name, reviewer_name
 
 AGENTS_NAMESPACE: Final = "agents"
 AGENT_ROLE: Final = "countersign-agent"
 _REQUESTS_ROLE: Final = "countersign-agent-requests"
-_RBAC: Final = "rbac.authorization.k8s.io"
 _READ_IDENTITY: Final = {"apiGroups": [GROUP], "resources": ["agentidentities"], "verbs": ["get"]}
 _GET_TOKEN: Final = {"apiGroups": [""], "resources": ["serviceaccounts/token"], "verbs": ["create"]}
 
@@ -91,7 +90,7 @@ def marked_agents(name: str, group: str) -> list[Json]:
             name,
             "",
             _READ_IDENTITY,
-            [{"apiGroup": _RBAC, "kind": "Group", "name": "system:authenticated"}],
+            [{"apiGroup": RBAC, "kind": "Group", "name": "system:authenticated"}],
         ),
     ]
 
@@ -101,7 +100,7 @@ def _right_to_start(name: str, namespace: str, usernames: Sequence[str]) -> list
 
     One ClusterRole for both would also allow tokens of accounts with the same name.
     """
-    people = [{"apiGroup": _RBAC, "kind": "User", "name": username} for username in usernames]
+    people = [{"apiGroup": RBAC, "kind": "User", "name": username} for username in usernames]
     return [*_right(name, "", _READ_IDENTITY, people), *_right(name, namespace, _GET_TOKEN, people)]
 
 
@@ -111,7 +110,7 @@ def _right(name: str, place: str, rule: Json, subjects: Sequence[Json]) -> list[
     rules = [{**rule, "resourceNames": [name]}]
     return [
         {
-            "apiVersion": f"{_RBAC}/v1",
+            "apiVersion": f"{RBAC}/v1",
             "kind": role,
             "metadata": _named(f"run-{name}", place),
             "rules": rules,
@@ -125,10 +124,10 @@ def _binding(
 ) -> Json:
     """A binding in the namespace `place`, or in the whole cluster for ""."""
     return {
-        "apiVersion": f"{_RBAC}/v1",
+        "apiVersion": f"{RBAC}/v1",
         "kind": "RoleBinding" if place else "ClusterRoleBinding",
         "metadata": _named(name, place),
-        "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": role},
+        "roleRef": {"apiGroup": RBAC, "kind": kind, "name": role},
         "subjects": list(subjects),
     }
 

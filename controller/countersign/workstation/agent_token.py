@@ -16,7 +16,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP
 from countersign.workstation.agent_setup import AGENTS_NAMESPACE
-from countersign.workstation.kubectl import Cluster, KubectlError
+from countersign.workstation.kubectl import Cluster, KubectlError, username_of
 from countersign.workstation.program_name import program
 
 LIFETIME: Final = "1h"
@@ -115,7 +115,7 @@ def not_yours(cluster: Cluster, agent: str, error: KubectlError) -> KubectlError
 def _username(cluster: Cluster) -> str:
     """The person's username, quoted for a shell."""
     try:
-        return quote(text(cluster.read("auth", "whoami"), "status", "userInfo", "username"))
+        return quote(username_of(cluster))
     except KubectlError:
         return "YOU"
 

@@ -5,7 +5,7 @@ kubectl.
 import argparse
 import shlex
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final, NoReturn
 
 from countersign.kube.clock import SystemClock
@@ -92,12 +92,17 @@ def contexts_of(options: argparse.Namespace) -> list[Kubectl]:
     ]
 
 
-def ago(text: str) -> datetime:
-    """The `type` of a flag such as --since 7d."""
+def duration(written: str) -> timedelta:
+    """The `type` of a flag such as --expire-in 30d."""
     try:
-        return SystemClock().now() - parse_duration(text)
+        return parse_duration(written)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def ago(written: str) -> datetime:
+    """The `type` of a flag such as --since 7d."""
+    return SystemClock().now() - duration(written)
 
 
 def _destination(flag: str) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from countersign.kube.document import JsonObject, strings, text
+from countersign.kube.document import JsonObject, full_name_of, name_of, strings
 from countersign.kube.words import listed
 from countersign.resources.names import MANUAL
 from countersign.resources.types import Mode, ProtectFrom
@@ -34,12 +34,7 @@ def open_doors(
 
     parsed = list(map(parse_environment, environments))
     known = [(str(account), account.role) for each in parsed for account in each.cloud_accounts]
-    roles = {
-        f"{text(each, 'metadata', 'namespace')}/{text(each, 'metadata', 'name')}": annotated_role(
-            each
-        )
-        for each in accounts
-    }
+    roles = {full_name_of(each): annotated_role(each) for each in accounts}
     if unknown := sorted({name for name, role in roles.items() if role} - dict(known).keys()):
         yield (
             f"A cloud trusts these accounts, and they are not registered: {listed(unknown, _NAMED)}. A pod under one gets its role.",
@@ -57,9 +52,7 @@ def open_doors(
         if each.protect_from is not ProtectFrom.AGENTS and each.mode is Mode.ENFORCE
     ]
     held = {str(account) for each in strict for account in each.signed_accounts}
-    labels = {
-        text(each, "metadata", "name"): strings(each, "metadata", "labels") for each in namespaces
-    }
+    labels = {name_of(each): strings(each, "metadata", "labels") for each in namespaces}
     free = {
         account.namespace
         for each in parsed

@@ -17,7 +17,7 @@ from contextlib import suppress
 from threading import Lock, Thread
 from typing import IO, TYPE_CHECKING, Any, Final, Protocol, cast
 
-from countersign.kube.document import JsonObject, items, parse
+from countersign.kube.document import JsonObject, items, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
 from countersign.reviewing.printable import printable
@@ -298,10 +298,20 @@ def _content(file: str) -> bytes:
         return b""
 
 
+def username_of(cluster: Cluster) -> str:
+    """The caller's username for the API server. Raises KubectlError."""
+    return text(cluster.read("auth", "whoami"), "status", "userInfo", "username")
+
+
+def list_all(cluster: Cluster, resource: str, *flags: str) -> Sequence[Any]:
+    """Raises KubectlError."""
+    return items(cluster.read("get", resource, *flags), "items")
+
+
 def list_if_allowed(cluster: Cluster, resource: str, *flags: str) -> Sequence[Any] | None:
     """None if this person may not list them. Raises KubectlError for anything else."""
     try:
-        return items(cluster.read("get", resource, *flags), "items")
+        return list_all(cluster, resource, *flags)
     except KubectlError as error:
         if error.forbidden:
             return None

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from difflib import get_close_matches
 from typing import Final
 
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.words import listed
 from countersign.resources.names import GROUP
 from countersign.resources.usernames import folded
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, list_all
 from countersign.workstation.terminal import Terminal, yellow
 
 _SHOWN: Final = 5
@@ -21,11 +21,11 @@ def warn_of_strangers(
     cluster: Cluster, terminal: Terminal, identities: Sequence[JsonObject]
 ) -> None:
     """Raises KubectlError."""
-    reviewers = items(cluster.read("get", f"reviewers.{GROUP}"), "items")
+    reviewers = list_all(cluster, f"reviewers.{GROUP}")
     known = [
         folded(name)
         for each in reviewers
-        for name in (text(each, "metadata", "name"), *items(each, "spec", "usernames"))
+        for name in (name_of(each), *items(each, "spec", "usernames"))
     ]
     strangers = [
         name

@@ -154,6 +154,11 @@ def account_groups(namespace: str) -> frozenset[str]:
     )
 
 
+def user_of(namespace: str, name: str) -> UserInfo:
+    """A ServiceAccount, as its token names it."""
+    return UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
+
+
 def _bearers(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
     is_group = subject.kind is SubjectKind.GROUP
     of_accounts = is_group and subject.name.startswith(_ACCOUNTS_OF)
@@ -265,7 +270,7 @@ def _is_agent(identity: AgentIdentity, namespace: str, name: str) -> bool:
     """Whether an account is this agent; with the name "*", whether all accounts of the namespace
     are.
     """
-    user = UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
+    user = user_of(namespace, name)
     return any(matches(subject, user) for subject in identity.subjects)
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from countersign.decision.identify import SERVICE_ACCOUNT
 from countersign.escalation.posture.rbac import ANY, Binding, PolicyRule, RoleRef
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, name_of, namespace_of, text
 
 GROUP: Final = "rbac.authorization.k8s.io"
 ROLES: Final = ("clusterroles", "roles")
@@ -27,9 +27,7 @@ def path_of(plural: str) -> str:
 
 def parse_role(document: JsonObject) -> tuple[RoleRef, tuple[PolicyRule, ...]]:
     """A Role or ClusterRole with its rules about resources, without its rules about URLs."""
-    ref = RoleRef(
-        intern(text(document, "metadata", "namespace")), text(document, "metadata", "name")
-    )
+    ref = RoleRef(intern(namespace_of(document)), name_of(document))
     parts = (
         items(rule, part)
         for rule in items(document, "rules")
@@ -55,7 +53,7 @@ def parse_binding(document: JsonObject) -> Binding:
 
     A ServiceAccount without a namespace belongs to the namespace of the binding, if it has one.
     """
-    namespace = intern(text(document, "metadata", "namespace"))
+    namespace = intern(namespace_of(document))
     kind, name = text(document, "roleRef", "kind"), text(document, "roleRef", "name")
     # A ClusterRoleBinding cannot grant a Role (rule.go, GetRoleReferenceRules), so its reference
     # leads nowhere.
@@ -67,7 +65,7 @@ def parse_binding(document: JsonObject) -> Binding:
         subjects = ({"kind": "Group", "name": "system:authenticated"},)
     return Binding(
         namespace=namespace,
-        name=text(document, "metadata", "name"),
+        name=name_of(document),
         role=RoleRef(role_namespace, intern(name)),
         users=tuple(_users(subjects, namespace)),
         groups=tuple(

@@ -13,7 +13,7 @@ from countersign.escalation.posture.rbac_objects import (
     parse_role,
     path_of,
 )
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject, name_of, namespace_of
 from countersign.kube.errors import UnableError
 
 _PATHS: Final = [path_of(plural) for plural in COLLECTIONS]
@@ -50,8 +50,8 @@ class RightsBook:
     def _apply(self, plural: str, event: str, document: JsonObject) -> None:
         self.version += 1
         namespace, name = (
-            text(document, "metadata", "namespace"),
-            text(document, "metadata", "name"),
+            namespace_of(document),
+            name_of(document),
         )
         if event == "DELETED":
             if plural in ROLES:

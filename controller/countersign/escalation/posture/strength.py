@@ -18,8 +18,7 @@ from countersign.decision.identify import (
     exact_username,
     is_glob,
 )
-from countersign.decision.request import UserInfo
-from countersign.escalation.posture.assess import account_groups
+from countersign.escalation.posture.assess import user_of
 from countersign.escalation.posture.bypasses import BYPASSES, REMOVES, WRITES, Right
 from countersign.escalation.posture.rbac import ANY, Binding, PolicyRule, RoleRef
 from countersign.resources.data_owners import DATA_OWNERS
@@ -230,7 +229,7 @@ class _Search:
 
     def _is_agent(self, account: Named) -> bool:
         namespace, name = account
-        user = UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
+        user = user_of(namespace, name)
         return isinstance(self.agents.identify(user), Agent)
 
 

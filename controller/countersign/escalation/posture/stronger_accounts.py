@@ -5,11 +5,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from countersign.decision.identify import SERVICE_ACCOUNT, Directory
-from countersign.decision.request import UserInfo
+from countersign.decision.identify import Directory
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.ask_authorizers import ApiAccess
-from countersign.escalation.posture.assess import account_groups
+from countersign.escalation.posture.assess import user_of
 from countersign.escalation.posture.bypasses import Right
 from countersign.escalation.posture.rbac import ANY, RbacRequest
 from countersign.escalation.posture.rights_book import RightsBook
@@ -116,7 +115,7 @@ class LiveStrengths:
             )
             return namespace if is_at_home else KUBE_SYSTEM
 
-        user = UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
+        user = user_of(namespace, name)
         questions = [
             RbacRequest(right.verbs[0], right.group, resource, where(right))
             for right in USUAL

@@ -9,6 +9,7 @@ from pydantic import Field
 
 from countersign.kube.document import JsonObject
 from countersign.resources.schema.base import (
+    AGE,
     ATOMIC,
     SET,
     Closed,
@@ -164,7 +165,7 @@ AGENT_IDENTITY = Kind(
             '.status.conditions[?(@.type=="Held")].reason',
             "The gravest bypass that is open.",
         ),
-        Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
+        AGE,
     ),
 )
 

@@ -8,6 +8,7 @@ from countersign.kube.document import JsonObject
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.schema.base import (
+    AGE,
     ATOMIC,
     IMMUTABLE,
     LIST_LINE,
@@ -81,7 +82,7 @@ APPROVAL = Kind(
         Column("Reviewer", ".spec.reviewer", "Who signed."),
         Column("Change-Request", ".spec.changeRequest", "What was signed."),
         Column("Comment", ".spec.comment", "Why.", wide=True),
-        Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
+        AGE,
     ),
 )
 

@@ -16,7 +16,6 @@ from pydantic import (
     BeforeValidator,
     ConfigDict,
     Field,
-    StrictBool,
     StrictInt,
     ValidationError,
     WithJsonSchema,
@@ -215,6 +214,9 @@ class Column:
     wide: bool = False
 
 
+AGE: Final = Column("Age", ".metadata.creationTimestamp", "Since when.", type="date")
+
+
 @dataclass(frozen=True, slots=True)
 class Kind:
     """A custom resource: what its CRD needs besides the schema of spec and status."""
@@ -306,38 +308,3 @@ def _sentence(error: ErrorDetails) -> str:
         return SHAPES[error["ctx"]["pattern"]]
     sentence = error["msg"].removeprefix("Value error, ")
     return sentence[:1].lower() + sentence[1:] if sentence.startswith("Input ") else sentence
-
-
-__all__ = [
-    "API_GROUP",
-    "ATOMIC",
-    "DIGEST",
-    "DNS_LABEL",
-    "IMMUTABLE",
-    "LABEL_KEY",
-    "LABEL_VALUE",
-    "ONE_LINE",
-    "PLURAL",
-    "SET",
-    "SHAPES",
-    "WORD",
-    "Closed",
-    "Column",
-    "ConditionModel",
-    "Count",
-    "Duration",
-    "DurationOrNone",
-    "Kind",
-    "NamespaceName",
-    "ObjectName",
-    "Status",
-    "StrictBool",
-    "StrictInt",
-    "Team",
-    "Time",
-    "Username",
-    "list_map",
-    "read",
-    "read_meta",
-    "rule",
-]

@@ -7,7 +7,7 @@ cannot change any more.
 import re
 from typing import Annotated, Any, Literal
 
-from pydantic import Field
+from pydantic import Field, StrictInt
 
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.kube.times import parse_time, render_time
@@ -20,6 +20,7 @@ from countersign.resources.names import (
 )
 from countersign.resources.outcomes import Outcome
 from countersign.resources.schema.base import (
+    AGE,
     API_GROUP,
     ATOMIC,
     DIGEST,
@@ -29,7 +30,6 @@ from countersign.resources.schema.base import (
     Count,
     Kind,
     Status,
-    StrictInt,
     Time,
     list_map,
     read,
@@ -317,7 +317,7 @@ CHANGE_REQUEST = Kind(
             "Round", ".spec.round", "How often the same was asked for.", type="integer", wide=True
         ),
         Column("Message", ".status.message", "The state in one sentence.", wide=True),
-        Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
+        AGE,
     ),
 )
 

@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from pydantic import Field
+from pydantic import Field, StrictBool
 
 from countersign.resources.cloud import ROLE_FORMS, USE_WITHIN, CloudAccount
 from countersign.resources.schema.base import (
@@ -11,7 +11,6 @@ from countersign.resources.schema.base import (
     Duration,
     NamespaceName,
     ObjectName,
-    StrictBool,
 )
 
 

@@ -3,7 +3,7 @@
 from datetime import timedelta
 from typing import Annotated, Final, Literal
 
-from pydantic import Field, ValidationError
+from pydantic import Field, StrictBool, StrictInt, ValidationError
 
 from countersign.kube.document import JsonObject, mapping
 from countersign.kube.durations import render_duration
@@ -11,6 +11,7 @@ from countersign.kube.errors import WireError
 from countersign.resources.names import DEFAULT_ENVIRONMENT
 from countersign.resources.schema.agent_identity import SubjectItem
 from countersign.resources.schema.base import (
+    AGE,
     API_GROUP,
     ATOMIC,
     DNS_LABEL,
@@ -25,8 +26,6 @@ from countersign.resources.schema.base import (
     Kind,
     NamespaceName,
     Status,
-    StrictBool,
-    StrictInt,
     Team,
     Time,
     Username,
@@ -391,7 +390,7 @@ PROTECTED_ENVIRONMENT = Kind(
             '.status.conditions[?(@.type=="Satisfiable")].status',
             "Whether enough people are registered who could sign.",
         ),
-        Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
+        AGE,
     ),
 )
 

@@ -6,6 +6,7 @@ from pydantic import Field
 
 from countersign.kube.document import JsonObject
 from countersign.resources.schema.base import (
+    AGE,
     ONE_LINE,
     SET,
     WORD,
@@ -134,7 +135,7 @@ REVIEWER = Kind(
             type="date",
             wide=True,
         ),
-        Column("Age", ".metadata.creationTimestamp", "Since when.", type="date"),
+        AGE,
     ),
 )
 
