@@ -19,11 +19,13 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One metav1.Condition. `holds` None is Unknown; `reason` is one CamelCase word."""
+    """One metav1.Condition."""
 
     type: str
     holds: bool | None
+    """None is Unknown."""
     reason: str
+    """One CamelCase word."""
     message: str
 
 
@@ -41,13 +43,11 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """One Event. `about`: the object that the Event belongs to.
-
-    `warning`: whether its type is Warning.
-    """
+    """One Event."""
 
     kind: str
     about: Target
+    """The object that the Event belongs to."""
     reason: str
     message: str
     warning: bool = False

@@ -138,14 +138,12 @@ class Link:
 
 @dataclass(slots=True)
 class Chain:
-    """The records of one process that were read so far, in any order.
-
-    `awaited`: by the number of a record that was not read yet, the `prev` and the place of the
-    record after it. `ends`: the numbers of records whose next record was not read yet.
-    """
+    """The records of one process that were read so far, in any order."""
 
     awaited: dict[int, tuple[str, int]] = field(default_factory=dict)
+    """By the number of an unread record: the `prev` and the place of the record after it."""
     ends: set[int] = field(default_factory=set)
+    """The numbers of records whose next record was not read yet."""
     # 16 hashes each: a dict of single ones takes five times the memory.
     _pages: dict[int, bytearray] = field(default_factory=dict)
 
@@ -185,20 +183,15 @@ class Chain:
 
 @dataclass(slots=True)
 class Verification:
-    """`faults`: sentences, by the place of the record in the log (1, 2, …).
-
-    `chains`: by "replica/process".
-
-    `repeated`: the number of records that the log has twice, since collectors send some again after
-    a failure.
-    `added`: members that collectors have added to records. No hash covers them.
-    """
-
     faults: dict[int, str] = field(default_factory=dict)
+    """Sentences, by the place of the record in the log (1, 2, …)."""
     records: int = 0
     repeated: int = 0
+    """How many records the log has twice. Collectors send some again after a failure."""
     added: set[str] = field(default_factory=set)
+    """Members that collectors have added to records. No hash covers them."""
     chains: dict[str, Chain] = field(default_factory=dict)
+    """By REPLICA/PROCESS."""
 
 
 def verify(entries: Iterable[str]) -> Verification:

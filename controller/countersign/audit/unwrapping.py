@@ -21,18 +21,16 @@ class NoRecordError(CountersignError):
 
 
 class Found(NamedTuple):
-    """A decision record.
-
-    `text`: the original line, if the log still has it. `added`: members that a collector has added,
-    which `members` lacks.
-
-    `fault`: what is wrong with the record. `members` is empty if the record cannot be read.
-    """
+    """A decision record."""
 
     members: Json
+    """Empty if the record cannot be read."""
     text: str = ""
+    """The original line, if the log still has it."""
     fault: str = ""
+    """What is wrong with the record."""
     added: Collection[str] = ()
+    """Members that a collector has added. They are not in `members`."""
 
 
 _JSON: Final = re.compile(r'[{"]|\[\s*[\[{"]')

@@ -65,15 +65,13 @@ _FEW: Final = 10
 
 
 class Record(NamedTuple):
-    """`told`: the member `data.record`, with target, requester, signers, approved, until, volumes
-    and notCopied. `packed`: the manifests.
-    """
-
     name: str
     own_namespace: str
     annotations: JsonObject
     told: JsonObject
+    """`data.record`: target, requester, signers, approved, until, volumes and notCopied."""
     packed: str
+    """The manifests."""
 
     @property
     def target(self) -> JsonObject:

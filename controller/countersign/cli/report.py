@@ -56,36 +56,26 @@ back by default.
 
 @dataclass(slots=True)
 class Case:
-    """One change, even if somebody asked for it several times.
-
-    `audit`: the change was allowed because the environments are in Audit mode.
-
-    `losses`: the losses, with the field names of a change request. None if nobody counted them, or
-    if an older version wrote the record.
-    `signed`: the time of the last signature. It is only used if the change was `approved`.
-    """
+    """One change, even if somebody asked for it several times."""
 
     requester: str
     environments: str
     asked: datetime
     audit: bool = False
+    """The change was allowed because the environments are in Audit mode."""
     approved: bool = False
     rejected: bool = False
     losses: Mapping[str, int] | None = None
+    """Named as in a change request. None if nobody counted, or the record is an older one."""
     signed: datetime | None = None
+    """The time of the last signature. It is only used if the change was approved."""
     rule: str = ""
     """The rule that refused it for good, or would have."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The cases of one requester in the same environments.
-
-    Times are in seconds, and None if nothing was approved.
-
-    `losing`: how many `audit` cases lost something for good; `losses`: what all of them lost.
-    `uncounted`: for how many it is unknown.
-    """
+    """The cases of one requester in the same environments."""
 
     requester: str
     environments: str
@@ -94,10 +84,14 @@ class Row:
     approved: int
     rejected: int
     median: float | None
+    """Seconds, like `longest`. None if nothing was approved."""
     longest: float | None
     losing: int = 0
+    """How many `audit` cases lost something for good."""
     uncounted: int = 0
+    """For how many that is unknown."""
     losses: Mapping[str, int] = field(default_factory=dict)
+    """What all of them lost."""
     rules: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod

@@ -142,13 +142,13 @@ def _message(body: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class SelfTest:
-    """`namespace` is Countersign's own. The agent must be held back `within` so many seconds."""
-
     api: Api
     ask: Ask
     clock: Clock
     namespace: str
+    """Countersign's own."""
     within: float = _WITHIN
+    """The agent must be held back within so many seconds."""
 
     async def run(self) -> SelfTestResult:
         """Raises ApiError if something cannot be created or read, after deleting the rest."""

@@ -49,26 +49,21 @@ _KEPT: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Above:
-    """The owners of an object, and their owners.
-
-    `tops` are those that nothing owns, with their kinds. `unclear` describes owners that could not
-    be read.
-    """
+    """The owners of an object, and their owners."""
 
     owners: tuple[Target, ...] = ()
     tops: tuple[tuple[GroupResource, JsonObject], ...] = ()
+    """The owners that nothing owns, with their kinds."""
     unclear: tuple[str, ...] = ()
+    """Describes owners that could not be read."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Owner:
-    """`target`: None if the owner no longer exists.
-
-    `document`: the owner's metadata, with its own owners.
-    """
-
     target: Target | None = None
+    """None if the owner no longer exists."""
     document: JsonObject = field(default_factory=dict)
+    """The owner's metadata, with its own owners."""
     unclear: str = ""
 
 

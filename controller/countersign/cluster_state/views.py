@@ -36,22 +36,21 @@ class State(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """What a live look must read besides Reviewers, AgentIdentities and ProtectedEnvironments.
-
-    `requests`: these change requests with their approvals. `all_requests`: all change requests,
-    which show whether registration is closed.
-    `losses`: the targets whose losses to count. `makers`: whether to find out who created the lost
-    objects. `disks`: the target whose disks to check.
-    `replaced`: read the requests to delete earlier objects of the same names, with their approvals.
-    """
+    """What a live look must read besides Reviewers, AgentIdentities and ProtectedEnvironments."""
 
     requests: tuple[str, ...] = ()
+    """These change requests, with their approvals."""
     namespace: str = ""
     losses: tuple[Target, ...] = ()
+    """The targets whose losses to count."""
     makers: bool = False
+    """Whether to find out who created the lost objects."""
     all_requests: bool = False
+    """Whether to read all change requests. They show whether registration is closed."""
     disks: Target | None = None
+    """The target whose disks to check."""
     replaced: tuple[Target, ...] = ()
+    """Read the requests to delete earlier objects of these names, with their approvals."""
 
     def and_also(self, other: "Question") -> "Question":
         """Both questions in one, since a verdict may need the answers to both."""
@@ -80,17 +79,14 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """A consistent view that was read after the review arrived.
-
-    `namespace`: None if it no longer exists.
-
-    `disks`: volumes that would be deleted with the target, since they are not on Retain.
-    """
+    """A consistent view that was read after the review arrived."""
 
     snapshot: Snapshot
     namespace: Namespace | None
+    """None if it no longer exists."""
     losses: Mapping[Target, Losses]
     disks: tuple[str, ...] = ()
+    """Volumes that would be deleted with the target, since they are not on Retain."""
 
 
 class LiveLook(Protocol):

@@ -40,17 +40,15 @@ class Reason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """`code`: the HTTP status of a refusal.
-
-    `causes`: for details.causes. `audit`: audit annotations. `chain`: further fields of the
-    decision record.
-    """
-
     allowed: bool
     reason: Reason
     message: str = ""
     code: int = 403
+    """The HTTP status of a refusal."""
     causes: tuple[tuple[str, str], ...] = ()
+    """For details.causes."""
     warnings: tuple[str, ...] = ()
     audit: Mapping[str, str] = field(default_factory=dict)
+    """Audit annotations."""
     chain: Mapping[str, object] = field(default_factory=dict)
+    """Further fields of the decision record."""

@@ -26,13 +26,10 @@ Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """`environments` hold the change back.
-
-    `excepted` would do so too, but name the requester in `except`.
-    """
-
     environments: Environments
+    """They hold the change back."""
     excepted: Environments
+    """They would hold it back too, but name the requester in `except`."""
 
 
 def matching(

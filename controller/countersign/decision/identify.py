@@ -91,14 +91,12 @@ _MOST_NAMED: Final = 10_000  # agents may have another username in each session
 
 @dataclass(frozen=True, slots=True)
 class Agent:
-    """`identities` and `sponsors` are sorted; `key` names the requester in the act (docs/rules.md,
-    requester.key).
-    """
-
     username: str
     identities: tuple[str, ...]
+    """Sorted, like `sponsors`."""
     sponsors: tuple[str, ...]
     key: str
+    """Names the requester in the act (docs/rules.md, requester.key)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,14 +43,13 @@ class Bounds:
 
 @dataclass(frozen=True, slots=True)
 class Full:
-    """A limit that was reached.
-
-    `whose` completes "20 change requests of …"; `waiting` is sorted by expiry.
-    """
+    """A limit that was reached."""
 
     whose: str
+    """Completes "20 change requests of …"."""
     most: int
     waiting: tuple[ChangeRequest, ...]
+    """Sorted by expiry."""
 
 
 def reached(

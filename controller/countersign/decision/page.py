@@ -11,14 +11,12 @@ from countersign.signatures.ssh_key import PublicKey
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """`host`: its host name, which each passkey is made for.
-
-    `username`: its ServiceAccount. `keys_last`: the longest time for which a passkey is registered.
-    """
-
     host: str
+    """Each passkey is made for this host name."""
     username: str
+    """Of the page's ServiceAccount."""
     keys_last: timedelta
+    """The longest time for which a passkey is registered."""
 
 
 def site_fault(key: PublicKey, page: Page | None) -> str:

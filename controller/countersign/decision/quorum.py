@@ -69,23 +69,20 @@ class EnvironmentTally:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """`refused` gives the reason for each approval that does not count; `usable_until` is None
-    until the quorum is reached.
-
-    `confirmer`: the Reviewer who may let the request through alone, by a touch; `confirmation`:
-    that touch.
-    """
-
     votes: tuple[Vote, ...]
     required: int
     environments: tuple[EnvironmentTally, ...]
     refused: Mapping[str, str]
+    """The reason for each approval that does not count."""
     rejection: Approval | None
     eligible: tuple[str, ...]
     quorum_at: datetime | None
     usable_until: datetime | None
+    """None until the quorum is reached."""
     confirmer: str = ""
+    """The Reviewer who may let the request through alone, by a touch."""
     confirmation: Vote | None = None
+    """That touch."""
 
     @property
     def signed(self) -> tuple[Vote, ...]:

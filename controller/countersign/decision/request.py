@@ -29,10 +29,6 @@ class UserInfo:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """`object` and `old_object` are parsed by `document.parse`; `name` may be empty
-    (deletecollection, generateName).
-    """
-
     uid: str
     operation: Operation
     group: str
@@ -41,8 +37,10 @@ class Request:
     subresource: str
     namespace: str
     name: str
+    """May be empty (deletecollection, generateName)."""
     user: UserInfo
     object: JsonObject | None
+    """Parsed by `document.parse`, like `old_object`."""
     old_object: JsonObject | None
     dry_run: bool
 

@@ -30,14 +30,11 @@ from countersign.signatures.ssh_key import KeyRefused, parse_public_key
 
 @dataclass(frozen=True, slots=True)
 class SettingHold:
-    """`weaker`: the protection that the change removes.
-
-    `closed_for_good`: nobody can sign for the change, since no environment says who may.
-    """
-
     hold: Hold
     weaker: tuple[str, ...] = ()
+    """The protection that the change removes."""
     closed_for_good: bool = False
+    """Nobody can sign for the change, since no environment says who may."""
 
 
 Writable: TypeAlias = AgentIdentity | Reviewer | ProtectedEnvironment

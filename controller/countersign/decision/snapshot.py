@@ -23,12 +23,9 @@ from countersign.resources.types import (
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """Objects by name. `rounds`: by the digest of an act.
+    """Objects by name. Read a snapshot before the next await.
 
-    `approvals`: by change request. `queues`: by requester.
-
-    `page`: None if there is none. A missing object does not exist: snapshots come from synced
-    caches only. Read a snapshot before the next await.
+    A missing object does not exist: snapshots come from synced caches only.
     """
 
     cluster: Cluster
@@ -37,8 +34,11 @@ class Snapshot:
     environments: Mapping[str, ProtectedEnvironment] = field(default_factory=dict)
     requests: Mapping[str, ChangeRequest] = field(default_factory=dict)
     rounds: Mapping[str, Sequence[ChangeRequest]] = field(default_factory=dict)
+    """By the digest of an act."""
     approvals: Mapping[str, Sequence[Approval]] = field(default_factory=dict)
+    """By change request."""
     queues: Queues = field(default_factory=Queues)
+    """By requester."""
     namespaces: Mapping[str, Namespace] = field(default_factory=dict)
     page: Page | None = None
     directory: Directory = field(init=False, repr=False, compare=False)

@@ -32,15 +32,14 @@ _OWNERS_EVERY: Final = timedelta(seconds=10)  # how often to read which claims a
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """`keeps`: whether it is switched on.
-
-    `secrets`: whether it keeps their contents. `follows`: see `Shown`. `erase`: see `Room`.
-    """
-
     keeps: bool
+    """Whether the history is switched on."""
     secrets: bool
+    """Whether it keeps the contents of Secrets."""
     follows: Callable[[str], bool]
+    """Whether it will see all that goes with the deletion of this change request."""
     erase: Callable[[KeptRecord], Awaitable[None]]
+    """Deletes what it has of a record."""
 
 
 class KeptDeletions:

@@ -76,14 +76,12 @@ class Keeping:
 
 @dataclass(frozen=True, slots=True)
 class _Rest:
-    """A request that needs no work now.
-
-    `of`: everything that its state depends on. While that is the same, the state cannot change
-    before `until`.
-    """
+    """A request that needs no work now."""
 
     of: tuple[object, ...]
+    """All that its state depends on."""
     until: datetime
+    """While `of` is the same, the state cannot change before this time."""
 
 
 class Lifecycle:

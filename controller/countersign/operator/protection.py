@@ -76,15 +76,13 @@ _ENVIRONMENTS: Final = f"{API_ROOT}/protectedenvironments"
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The changes to write.
-
-    `levels`: the new label for each namespace, None to remove it. `reports`: statuses, which are
-    only written if they changed.
-    """
+    """The changes to write."""
 
     levels: Mapping[str, str | None]
+    """The new label for each namespace. None removes it."""
     close_registration: bool
     reports: tuple[Report, ...]
+    """Statuses. They are only written if they changed."""
 
 
 def plan(

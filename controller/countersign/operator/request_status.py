@@ -40,15 +40,14 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The state of a target.
-
-    `done`: the change has happened. `gone`: the target was deleted otherwise. `changed`: no
-    signature would fit.
-    """
+    """The state of a target."""
 
     done: bool = False
+    """The change has happened."""
     gone: bool = False
+    """The target was deleted in another way."""
     changed: bool = False
+    """No signature would fit."""
 
 
 def seen_in(live: JsonObject | None, request: ChangeRequest) -> Seen:

@@ -25,17 +25,15 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class Runner:
-    """A pod, or a workload that makes pods.
-
-    `active`: it has not ended, and is neither stopped nor suspended. `owner`: the kind and name of
-    a pod's workload.
-    """
+    """A pod, or a workload that makes pods."""
 
     kind: str
     name: str
     active: bool
+    """It has not ended, and is neither stopped nor suspended."""
     ready: bool
     owner: tuple[str, str]
+    """The kind and name of a pod's workload."""
     labels: Mapping[str, str]
     claims: frozenset[str]
     secrets: frozenset[str]

@@ -28,11 +28,7 @@ _SHOWN_LINES: Final = 2
 
 
 class Entry(NamedTuple):
-    """One change request.
-
-    `asked_by`: the agents, or the username. `signed`: for each signature that counts, who and when.
-    `kept`: the status's sentence.
-    """
+    """One change request."""
 
     name: str
     created: str
@@ -41,40 +37,38 @@ class Entry(NamedTuple):
     what: str
     namespace: str
     asked_by: str
+    """The agents, or the username."""
     username: str
     sponsors: tuple[str, ...]
     signed: tuple[tuple[str, str], ...]
+    """For each signature that counts: who, and when."""
     version: str
     kept: str
+    """The sentence in the status."""
 
 
 class Passkey(NamedTuple):
-    """One that a Reviewer has registered for this page.
-
-    `confirms`: for the person's own changes alone.
-
-    `last_signed`: when the person last signed, with any of their keys. It shows who is still there
-    before somebody renews a passkey.
-    """
+    """A passkey that a Reviewer has registered for this page."""
 
     reviewer: str
     name: str
     key: PublicKey
     not_after: str
     confirms: bool = False
+    """It only counts for the person's own changes."""
     last_signed: str = ""
+    """When the person last signed, with any key. People check it before they renew a passkey."""
 
 
 class Filter(NamedTuple):
-    """What to show of the ended requests; "" is everything.
-
-    `day`: as in 2026-11-22, UTC. `person`: asked, runs the agent, or signed.
-    """
+    """Which ended requests to show. An empty field matches all."""
 
     agent: str = ""
     person: str = ""
+    """Who asked, runs the agent, or signed."""
     namespace: str = ""
     day: str = ""
+    """Such as 2026-11-22, in UTC."""
 
     def matches(self, entry: Entry, aliases: Collection[str] = ()) -> bool:
         """`aliases`: the other names of the person, in small letters."""

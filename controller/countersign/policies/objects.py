@@ -74,31 +74,30 @@ GARBAGE_COLLECTORS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """What the guards need to know about this cluster and this installation.
-
-    `owner_uid`: the UID of the ClusterRole OWNER. `webhook_url`: "" if the API server calls the
-    Service. `ca_bundle`: PEM.
-    `mutating`: whether the API server serves MutatingAdmissionPolicy v1 (Kubernetes 1.36).
-    `owners`: the kinds that may own namespaces, as `group/version/Kind`. `founders`: the kinds that
-    may only own new namespaces, such as Capsule's `capsule.clastix.io/v1beta2/Tenant`. `now`: the
-    current time, rounded down; None if the guards must not depend on time.
-    `jail`: whether tampering/jail.py holds agents' writes to admission policies. `observed`: kinds
-    and objects that own data.
-    `agents_only`: namespaces whose accounts are all agents (policies/shards.py).
-    """
+    """What the guards need to know about this cluster and this installation."""
 
     owner_uid: str
+    """The UID of the ClusterRole OWNER."""
     namespace: str
     webhook_url: str
+    """Empty if the API server calls the Service."""
     ca_bundle: bytes
+    """PEM."""
     mutating: bool
+    """Whether the API server serves MutatingAdmissionPolicy v1 (Kubernetes 1.36)."""
     owners: tuple[str, ...] = ()
+    """The kinds that may own namespaces, as `group/version/Kind`."""
     founders: tuple[str, ...] = ()
+    """The kinds that may only own new namespaces, such as Capsule's Tenant."""
     profile: Profile = Profile.STANDARD
     now: datetime | None = None
+    """The current time, rounded down. None if the guards must not depend on time."""
     jail: bool = False
+    """Whether tampering/jail.py holds agents' writes to admission policies."""
     observed: Observed = field(default_factory=Observed)
+    """Kinds and objects that own data."""
     agents_only: tuple[str, ...] = ()
+    """Namespaces whose accounts are all agents (policies/shards.py)."""
     older_webhooks: bool = False
     """Whether a webhook pod may answer that does not have the table of rules."""
     sleeps: bool = False
@@ -148,17 +147,15 @@ def root_of(kind: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One rule of a policy or webhook.
-
-    `scope` is Cluster, Namespaced or *. `names`: the rule matches only these objects; empty for
-    all.
-    """
+    """One rule of a policy or webhook."""
 
     group: str
     resources: Sequence[str]
     operations: Sequence[str]
     scope: str = "*"
+    """Cluster, Namespaced or *."""
     names: Sequence[str] = ()
+    """The rule matches only these objects. Empty: all."""
 
     def body(self) -> Json:
         return {

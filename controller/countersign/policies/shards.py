@@ -25,18 +25,18 @@ MAX_SHARDS: Final = 6
 
 @dataclass(frozen=True, slots=True)
 class Shard:
-    """The agents in one expression.
-
-    `named`: the identities for each exact username, in lower case, the newest username last.
-    `others`: for each identity with globs or groups, a condition that matches them.
-    `agents_only`: namespaces in which each account is an agent. If an account there is not in
-    `named`, its identity has the account's name.
-    """
+    """The agents in one expression."""
 
     named: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The identities for each exact username, in lower case. The newest comes last."""
     others: Mapping[str, str] = field(default_factory=dict)
+    """For each identity with globs or groups, a condition that matches them."""
     asker: Asker = ADMISSION
     agents_only: tuple[str, ...] = ()
+    """Namespaces whose accounts are all agents.
+
+    If an account there is not in `named`, its identity has the account's name.
+    """
 
     @property
     def matches(self) -> str:

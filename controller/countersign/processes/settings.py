@@ -42,56 +42,63 @@ class SettingsError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """`request_ttl`, `cool_off`, `keep_ended` and `max_open_requests` are those of docs/rules.md;
-    `stale_after` bounds a cache's silence.
-
-    `cluster_name`: "" calls the cluster after the UID of its kube-system. `client_authorities`
-    (PEM) and `client_names`: who signs the client certificate that the API server shows, and the
-    common names that it may bear; both or none. `own_certificate`: whether the operator fills the
-    Secret of the webhook's certificate; `certificate_every`: how often the webhook looks there.
-    `namespace_owners`: the kinds, as `group/Kind`, whose objects may own namespaces (Capsule's
-    tenants). `authorizer`: whether the API server may ask us about accesses, with the files that it
-    finds in `authorizer_folder` of its own host. `notifications`: the folder of people's addresses,
-    one file for each name. `page_host`: "" without a page. `page_keys_last`: how long people
-    register a passkey for, at most.
-    `page_local`: where the page listens for `kubectl port-forward`, which arrives at the pod's own
-    loopback address.
-    """
+    """The environment variables COUNTERSIGN_*. `read` has their defaults."""
 
     api_server: str
     api_ca_file: Path
     token_file: Path
     namespace: str
+    """Countersign's own."""
     cluster_name: str
+    """Empty: the cluster is named after the UID of its namespace kube-system."""
     listen_host: str
     listen_port: int
     webhook_url: str
+    """Empty: the API server calls the Service."""
     request_ttl: timedelta
+    """How long people can sign a change request."""
     cool_off: timedelta
+    """How long the same change is refused after a rejection."""
     keep_ended: timedelta
+    """How long ended change requests stay."""
     max_open_requests: int
+    """For one requester."""
     client_authorities: str
+    """Who signs the API server's client certificate (PEM). Needs `client_names`."""
     client_names: tuple[str, ...]
+    """The common names that this certificate may have."""
     own_certificate: bool
+    """Whether the operator fills the Secret of the webhook's certificate."""
     certificate_every: timedelta
+    """How often the webhook reads that Secret."""
     stale_after: timedelta
+    """How long a watch may be silent before its cache counts as too old."""
     drain: timedelta
+    """How long a server still answers after SIGTERM."""
     namespace_owners: tuple[str, ...]
+    """The kinds that may own namespaces, as `group/Kind`."""
     profile: Profile
     authorizer: bool
+    """Whether the API server may ask us about accesses."""
     authorizer_folder: str
+    """Where the API server finds the authorizer's files, on its own host."""
     policy_jail: bool
     lockdown_after_tampering: bool
     glass_ahead: timedelta
+    """How long in advance people must announce that they break the glass."""
     history: bool
     history_secrets: bool
     history_mib: int
     notifications: Path
+    """The folder of people's addresses, with one file for each name."""
     replica: str
     log_level: str
     page_host: str
+    """Empty without a page."""
     page_keys_last: timedelta
+    """The longest time for which people register a passkey."""
     page_local: tuple[str, int]
+    """Where the page listens for `kubectl port-forward`: the pod's loopback address."""
 
     @property
     def page(self) -> Page | None:

@@ -34,17 +34,14 @@ def cloud_of(role: str) -> Cloud | None:
 
 @dataclass(frozen=True, slots=True)
 class CloudAccount:
-    """`session`: the longest session that the cloud gives for a token.
-
-    `use_within`: how long signatures buy new tokens.
-    """
-
     namespace: str
     name: str
     role: str
     audience: str
     session: timedelta
+    """The longest session that the cloud gives for a token."""
     use_within: timedelta = USE_WITHIN
+    """How long signatures buy new tokens."""
     unsigned: bool = False
 
     def __str__(self) -> str:

@@ -16,14 +16,11 @@ from countersign.resources.types import GroupResource
 
 @dataclass(frozen=True, slots=True)
 class DataOwner:
-    """`words`: the name of the kind for people.
-
-    `label`: claims without ownerReferences have this label, with the object's name as its value.
-    """
-
     resource: GroupResource
     words: str
+    """The name of the kind for people."""
     label: str = ""
+    """Claims without ownerReferences have this label. Its value is the object's name."""
     namespaced: bool = True
 
 

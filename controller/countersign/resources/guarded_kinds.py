@@ -29,27 +29,29 @@ _NOTHING: Final = Losses()
 
 @dataclass(frozen=True, slots=True)
 class GuardedKind:
-    """`words`: the name of the kind for people.
-
-    `signed`: the word for the kind in the names of change requests; the plural by default. Never
-    change it, since replicas find requests by name.
-    `losses`: the data that is lost for good with one object. None: count the claims that would be
-    deleted with it.
-    `namespace_in`: for a cluster-scoped kind, the field that names the namespace of the object. The
-    environments of that namespace hold it, and `default`.
-    `runs`: whether the object runs something, or makes it reachable, so that people can create it
-    again. Environments that only protect data do not hold it. Machines never need signatures for
-    it, since controllers replace such objects all day. Agents may add owners to new ones, and
-    remove finalizers.
-    """
-
     resource: GroupResource
     words: str
+    """The name of the kind for people."""
     signed: str = ""
+    """The kind in the names of change requests; the plural by default.
+
+    Never change it, since replicas find requests by name.
+    """
     namespaced: bool = False
     losses: Losses | None = _NOTHING
+    """The data that is lost for good with one object. None: count the claims that go with it."""
     namespace_in: tuple[str, ...] = ()
+    """For a cluster-scoped kind: the field that names the object's namespace.
+
+    The environments of that namespace hold it, and `default`.
+    """
     runs: bool = False
+    """Whether the object runs something or makes it reachable, so people can create it again.
+
+    Environments that only protect data do not hold it. Machines never need signatures for it, since
+    controllers replace such objects all day. Agents may add owners to new ones, and remove
+    finalizers.
+    """
 
 
 def _running(resource: str, words: str) -> GuardedKind:

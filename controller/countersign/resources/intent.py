@@ -24,11 +24,11 @@ LONGEST: Final = 480
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """`listed`: the first actions with their addresses. `digest`: of the whole list."""
-
     counts: Mapping[str, int]
     listed: tuple[tuple[str, str], ...]
+    """The first actions, with their addresses."""
     digest: str
+    """Of the whole list."""
 
     @property
     def unlisted(self) -> Counter[str]:

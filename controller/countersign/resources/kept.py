@@ -43,15 +43,16 @@ Earlier versions put other kinds there, too.
 
 @dataclass(frozen=True, slots=True)
 class KeptMark:
-    """The mark on a kept volume: its claim, its previous policy, the name of the record, and how
-    long the volume is kept.
-    """
+    """The mark on a kept volume."""
 
     namespace: str
     claim: str
     uid: str
+    """Of the claim."""
     policy: str
+    """The reclaim policy that the volume had before."""
     record: str
+    """The name of the record that keeps it."""
     until: datetime
     maker: str = ""
     """Who made the claim, if it may be own work. That stays known when its StatefulSet is gone."""
@@ -72,10 +73,7 @@ class KeptMark:
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """A PersistentVolume.
-
-    `uid_of_claim` is "" if it is free for any claim of that name. `mark`: None if it is not kept.
-    """
+    """A PersistentVolume."""
 
     name: str
     uid: str
@@ -86,7 +84,9 @@ class Volume:
     namespace: str
     claim: str
     uid_of_claim: str
+    """Empty if the volume is free for any claim of that name."""
     mark: KeptMark | None
+    """None if it is not kept."""
     created: datetime | None
 
     @property
@@ -107,23 +107,21 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A volume as a record lists it: `claim` is `NAMESPACE/NAME`, `uid` that of the claim, `policy`
-    what it was before.
-    """
+    """A volume as a record lists it."""
 
     name: str
     claim: str
+    """NAMESPACE/NAME."""
     size: str
     uid: str
+    """Of the claim."""
     policy: str
+    """The reclaim policy that the volume had before."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeptRecord:
-    """The record of a kept deletion.
-
-    `undo`: the UIDs of the namespaces that should get the data back. `told`: its other members.
-    """
+    """The record of a kept deletion."""
 
     name: str
     uid: str
@@ -131,7 +129,9 @@ class KeptRecord:
     until: datetime
     volumes: tuple[Held, ...]
     told: JsonObject
+    """The record's members, without `volumes`."""
     undo: tuple[str, ...] = ()
+    """The UIDs of the namespaces that should get the data back."""
     undone: datetime | None = None
     discard: bool = False
     revoked: bool = False

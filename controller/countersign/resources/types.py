@@ -67,18 +67,16 @@ class Meta:
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """One way to recognise a requester. All fields given must match.
-
-    ServiceAccount: `namespace` and `name` ("*" for every account of the namespace). User: `name` is
-    an anchored glob (`*` and `?`). Group: `name` exactly. `groups`: all of them must be held.
-    `extra`: for each key one of the values (globs).
-    """
+    """One way to recognise a requester. All fields given must match."""
 
     kind: SubjectKind
     name: str
+    """ServiceAccount: * is each in the namespace. User: a glob with * and ?. Group: exact."""
     namespace: str = ""
     groups: tuple[str, ...] = ()
+    """The requester must have all of them."""
     extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """For each key, one of these globs must match."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,29 +89,22 @@ class AgentIdentity:
 
 @dataclass(frozen=True, slots=True)
 class ReviewerKey:
-    """`public_key` is the text of one OpenSSH public key line (type and base64, comment
-    optional).
-    """
-
     name: str
     public_key: str
+    """One line as OpenSSH writes it: type, base64, and perhaps a comment."""
     not_after: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Reviewer:
-    """`known_as`: the folded usernames (resources/usernames.py), to find out whether this person
-    may not sign.
-
-    `confirming_keys` let through what this person asks for, and sign for nobody else.
-    """
-
     meta: Meta
     usernames: tuple[str, ...]
     teams: tuple[str, ...] = ()
     keys: tuple[ReviewerKey, ...] = ()
     confirming_keys: tuple[ReviewerKey, ...] = ()
+    """They let this person's own requests through, and sign for nobody else."""
     known_as: frozenset[str] = field(init=False, repr=False, compare=False)
+    """The folded usernames (usernames.py). They decide whether this person may not sign."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "known_as", frozenset(map(folded, self.usernames)))
@@ -174,23 +165,23 @@ class ApprovalRules:
 
 @dataclass(frozen=True, slots=True)
 class Lockdown:
-    """A guard was tampered with.
-
-    Until people lift `incident`, all guarded changes by agents are refused. `what` is a sentence.
-    """
+    """Somebody tampered with a guard. All guarded changes by agents are refused."""
 
     incident: str
+    """People lift the lockdown by this name."""
     since: datetime
     guard: str
     what: str
+    """A sentence."""
 
 
 @dataclass(frozen=True, slots=True)
 class Glass:
-    """An announcement that a human will break the glass at `since`; `by` is a username."""
+    """A human announces that they will break the glass."""
 
     since: datetime
     by: str
+    """A username."""
     why: str
 
 
@@ -199,19 +190,13 @@ KEEP_DELETED: Final = timedelta(days=7)
 
 @dataclass(frozen=True, slots=True)
 class ProtectedEnvironment:
-    """A set of namespaces (by `selector`, less `exclude`) and the listed kinds in them; `resources`
-    adds to the built-in kinds.
-
-    `keep_deleted`: how long what people sign away can be brought back; zero is not at all.
-    `people_confirm`: whether people may let their own requests through by a touch, in place of
-    signatures. `glass`, `lockdown` (from its status, which the operator alone writes) and
-    `lockdown_lifted` (an incident) are those of `default`.
-    """
+    """A set of namespaces, and the guarded kinds in them."""
 
     meta: Meta
     protect_from: ProtectFrom
     selector: Selector = Selector()
     exclude: tuple[str, ...] = ()
+    """Namespaces that are left out, although the selector matches them."""
     exceptions: tuple[Subject, ...] = ()
     own_work: timedelta | None = None
     protect: Protect = Protect.EVERYTHING
@@ -219,11 +204,16 @@ class ProtectedEnvironment:
     approvals: ApprovalRules = ApprovalRules()
     registration: Registration | None = None
     resources: tuple[GroupResource, ...] = ()
+    """Kinds that it guards besides the built-in ones."""
     lockdown_lifted: str = ""
+    """An incident. Only `default` has this field and the next two."""
     lockdown: Lockdown | None = None
+    """From the status, which only the operator writes."""
     glass: Glass | None = None
     keep_deleted: timedelta = KEEP_DELETED
+    """How long people can bring back what they signed away. Zero: not at all."""
     people_confirm: bool = False
+    """Whether people may let their own requests through by a touch."""
     cloud_accounts: tuple[CloudAccount, ...] = ()
 
     @property
@@ -262,35 +252,29 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """`old` and `new` are "sha256:<hex>" or ""; `lines` are for people.
-
-    `replicas`: how many `old` contains; it is not signed.
-    """
-
     old: str = ""
+    """A digest, `sha256:<hex>`, or empty. The same holds for `new`."""
     new: str = ""
     lines: tuple[str, ...] = ()
+    """For people."""
     replicas: int | None = None
+    """How many replicas `old` contains. This is not signed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Losses:
-    """Losses that cannot be rebuilt. None: not counted for this kind of target.
-
-    `claims`: the names of the claims that would be deleted with their owner. `namespaces`: the
-    namespaces of these claims.
-    `makers`: the usernames of the people who created the lost objects; "" stands for an unknown
-    person. None: nobody has looked.
-    `data_makers`: those of them who created objects in a namespace that always own data, such as a
-    Kafka topic.
-    """
+    """What cannot be rebuilt. A number is None if nobody counts it for this kind of target."""
 
     volumes: int | None = None
     load_balancers: int | None = None
     claims: tuple[str, ...] = field(default=(), compare=False)
+    """The names of the claims that would be deleted with their owner."""
     namespaces: tuple[str, ...] = field(default=(), compare=False)
+    """The namespaces of these claims."""
     makers: frozenset[str] | None = field(default=None, compare=False)
+    """Who created the lost objects; "" is an unknown person. None: nobody has looked."""
     data_makers: frozenset[str] | None = field(default=None, compare=False)
+    """The makers of objects in a namespace that always own data, such as Kafka topics."""
     owns_surely: bool = field(default=False, compare=False)
     """Whether the target is known to own one of the claims.
 
@@ -312,13 +296,11 @@ class Losses:
 
 @dataclass(frozen=True, slots=True)
 class Requester:
-    """`key` names the requester in the act (docs/rules.md, requester.key); `agents` and `sponsors`
-    are sorted.
-    """
-
     username: str
     key: str
+    """Names the requester in the act (docs/rules.md, requester.key)."""
     agents: tuple[str, ...] = ()
+    """Sorted, like `sponsors`."""
     sponsors: tuple[str, ...] = ()
 
 
@@ -368,10 +350,9 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """A namespace as classification and protection need it; `digest` is what a deletion of it binds
-    (docs/rules.md, Digests), `owners` are UIDs.
+    """A namespace, as decisions need it.
 
-    Our view keeps only the labels that environments select by, and our own annotations. People may
+    Our view has only the labels that environments select by, and our own annotations. People may
     write megabytes of others.
     """
 
@@ -379,4 +360,6 @@ class Namespace:
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     digest: str
+    """What a deletion of it binds (docs/rules.md, Digests)."""
     owners: frozenset[str] = frozenset()
+    """UIDs."""

@@ -40,19 +40,16 @@ _NOTHING: Final = "nothing, if it is brought back in time"
 
 
 class Fact(NamedTuple):
-    """A title and its lines; without lines there is nothing to show.
-
-    `grave`: it must catch the eye. `when` continues the title.
-
-    `folds`: the requester can make it long, so the page shows its beginning first. Otherwise it
-    could push the losses off the screen.
-    """
+    """A title and its lines. Without lines there is nothing to show."""
 
     title: str
     lines: Sequence[str]
     grave: bool = False
+    """It must catch the eye."""
     when: str = ""
+    """Continues the title."""
     folds: bool = False
+    """The page shows only its beginning: a long text could push the losses off the screen."""
 
     @property
     def heading(self) -> str:

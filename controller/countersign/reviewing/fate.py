@@ -44,15 +44,13 @@ Other kinds have controllers that may delete anything, also outside the cluster.
 
 
 class Fate(NamedTuple):
-    """`when`: such as "until 29 December". `lost` is empty only if the operator has looked.
-
-    `since`: what became of the kept data.
-    """
-
     lost: Sequence[str] = ()
+    """Empty only if the operator has looked."""
     back: Sequence[str] = ()
     when: str = ""
+    """Such as "until 29 December"."""
     since: str = ""
+    """What became of the kept data."""
 
 
 def fate_of(request: JsonObject, now: datetime) -> Fate | None:

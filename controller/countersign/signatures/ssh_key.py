@@ -56,19 +56,18 @@ class KeyRefused(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class PublicKey:
-    """A public key that `parse_public_key` accepted.
-
-    Two are the same key if and only if their blobs are equal.
-
-    `blob` is the wire form. `hardware` is true for the `sk-` types that were made for SSH: the key
-    lives on a FIDO authenticator, whose word for it (no attestation) is all that we have. `site`:
-    the host that a passkey belongs to, else "". Passkeys may leave their device.
-    """
+    """A public key that `parse_public_key` accepted."""
 
     type: str
     blob: bytes
+    """The wire form. Two keys are the same if and only if their blobs are equal."""
     hardware: bool
+    """True for the `sk-` types of SSH: the key is on a FIDO authenticator.
+
+    We have only the authenticator's word for that, and no attestation.
+    """
     site: str = ""
+    """The host that a passkey belongs to, else empty. Passkeys may leave their device."""
 
     @property
     def is_touched(self) -> bool:

@@ -109,21 +109,20 @@ class SignatureRefused(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A well-formed SSHSIG from `parse_signature`. It proves nothing before `verify`.
-
-    `algorithm` is the inner signature's (e.g. "rsa-sha2-512"), `value` what the algorithm yields
-    (DER for ECDSA), `flags` and `counter` are a FIDO authenticator's, else 0. `client_data` is what
-    the browser signed with a passkey, else empty.
-    """
+    """A well-formed SSHSIG from `parse_signature`. It proves nothing before `verify`."""
 
     loaded: LoadedKey
     namespace: str
     hash_algorithm: str
     algorithm: str
+    """Of the inner signature, such as rsa-sha2-512."""
     value: bytes
+    """What the algorithm yields; DER for ECDSA."""
     flags: int
+    """From a FIDO authenticator, like `counter`; else 0."""
     counter: int
     client_data: bytes = b""
+    """What the browser signed with a passkey, else empty."""
 
     @property
     def key(self) -> PublicKey:

@@ -27,15 +27,14 @@ from countersign.workstation.kubectl import Cluster, KubectlError, username_of
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """A context in the agent's kubeconfig.
-
-    `place`: a cluster from the person's kubeconfig. `user`: the agent's credentials for it.
-    """
+    """A context in the agent's kubeconfig."""
 
     name: str
     place: JsonObject
+    """A cluster from the person's kubeconfig."""
     namespace: str
     user: JsonObject
+    """The agent's credentials for it."""
 
 
 def kubeconfig(agent: str, contexts: Sequence[Context]) -> Json:

@@ -31,13 +31,12 @@ _SECONDS: Final = 5.0
 
 
 class OwnKey(NamedTuple):  # dataclasses would take 20 ms to load
-    """`line` is the public key as in a .pub file, `file` the private half on this disk, `agent` the
-    address of an ssh-agent that has it.
-    """
-
     line: str
+    """The public key, as in a .pub file."""
     file: Path | None = None
+    """The private key on this disk."""
     agent: str = ""
+    """The address of an ssh-agent that has it."""
 
     @property
     def data(self) -> str:

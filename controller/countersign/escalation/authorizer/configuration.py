@@ -58,17 +58,14 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class AuthorizerSite:
-    """`folder` is where the files lie on the API server's host; `ca_bundle` is PEM.
-
-    `shows_certificate`: whether the API server has to show a client certificate, which then lies in
-    the folder too.
-    """
-
     namespace: str
     folder: str
+    """Where the files are on the API server's host."""
     endpoint: Endpoint
     ca_bundle: bytes
+    """PEM."""
     shows_certificate: bool = False
+    """Whether the API server must show a client certificate. That is in the folder too."""
 
 
 def files(site: AuthorizerSite, identities: Iterable[AgentIdentity]) -> dict[str, str]:

@@ -31,17 +31,14 @@ _ANYBODY: Final = UserInfo("system:anonymous", groups=frozenset({"system:unauthe
 
 @dataclass(frozen=True, slots=True)
 class PostureTerms:
-    """What the posture depends on besides rights.
-
-    `enforced`: whether any environment is in Enforce mode.
-
-    `jailed`: the agents whose writes to admission policies the policy jail stops.
-    """
+    """What the posture depends on besides rights."""
 
     our_namespace: str
     profile: Profile = Profile.STANDARD
     enforced: bool = True
+    """Whether any environment is in Enforce mode."""
     jailed: frozenset[str] = frozenset()
+    """The agents whose writes to admission policies the policy jail stops."""
 
     def refuse(self, bypass: Bypass, agent: str) -> bool:
         match bypass.refused:
@@ -59,15 +56,12 @@ class PostureTerms:
 
 @dataclass(frozen=True, slots=True)
 class OpenBypass:
-    """One open bypass. `by` is the binding, or empty if another authorizer allows it.
-
-    `asks`: the question that decides it.
-    """
-
     bypass: Bypass
     where: str
     by: tuple[str, ...] = ()
+    """The binding. Empty if another authorizer allows it."""
     asks: tuple[RbacRequest, ...] = ()
+    """The question that decides it."""
 
     @property
     def sentence(self) -> str:
@@ -77,13 +71,10 @@ class OpenBypass:
 
 @dataclass(frozen=True, slots=True)
 class Posture:
-    """`open`: the gravest first.
-
-    `borrowed`: the agent also has the rights of people, whose groups only their logins show.
-    """
-
     open: tuple[OpenBypass, ...]
+    """The gravest comes first."""
     borrowed: bool = False
+    """The agent also has the rights of people. Only their logins show their groups."""
 
     @property
     def known(self) -> bool:

@@ -55,19 +55,18 @@ class Ground(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Denied:
-    """What the authorizer denies to agents.
+    """What the authorizer denies to agents. An empty field matches everything.
 
-    This is wider than the rights, so that it includes new kinds and verbs. An empty field matches
-    everything.
-
-    `verbs`: prefixes of verbs. `free`: verbs that are not denied.
+    This is wider than the rights, so that it includes new kinds and verbs.
     """
 
     ground: Ground
     groups: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
     verbs: tuple[str, ...] = ()
+    """Prefixes of verbs."""
     free: tuple[str, ...] = ()
+    """Verbs that are not denied."""
     namespaces: tuple[str, ...] = ()
 
 
@@ -83,24 +82,21 @@ class Refused(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Bypass:
-    """A way around Countersign.
-
-    `lets` completes "it may …". `direct`: the agent needs only the API server for it, so
-    Countersign does not hold this agent.
-
-    `also`: further rights for the same bypass, which few accounts have without `rights`.
-    `stronger`: an account with these rights is stronger than an agent. `leads`: only if the rights
-    lead to another account that is stronger.
-    """
+    """A way around Countersign."""
 
     name: str
     lets: str
+    """Completes "it may …"."""
     remedy: str
     rights: tuple[Right, ...] = ()
     also: tuple[Right, ...] = ()
+    """Further rights for the same bypass. Few accounts have them without `rights`."""
     direct: bool = False
+    """The agent needs only the API server for it, so Countersign does not hold this agent."""
     stronger: bool = True
+    """An account with these rights is stronger than an agent."""
     leads: bool = False
+    """It is stronger only if the rights lead to another stronger account."""
     refused: Refused = Refused.NOWHERE
     denied: tuple[Denied, ...] = ()
 

@@ -36,15 +36,12 @@ class RoleRef:
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """`namespace` is "" for a ClusterRoleBinding.
-
-    `users` includes the usernames of ServiceAccounts.
-    """
-
     namespace: str
+    """Empty for a ClusterRoleBinding."""
     name: str
     role: RoleRef
     users: tuple[str, ...] = ()
+    """With the usernames of ServiceAccounts."""
     groups: tuple[str, ...] = ()
 
     def __str__(self) -> str:
@@ -58,17 +55,16 @@ class Binding:
 
 @dataclass(frozen=True, slots=True)
 class RbacRequest:
-    """One question to an authorizer.
-
-    `resource` may be `resource/subresource`; `namespace` "" is the whole cluster, `name` "" any
-    object.
-    """
+    """One question to an authorizer."""
 
     verb: str
     group: str
     resource: str
+    """May be `resource/subresource`."""
     namespace: str = ""
+    """Empty: the whole cluster."""
     name: str = ""
+    """Empty: any object."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,12 +78,12 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """Where one permission holds: in `namespace` ("" everywhere), for the objects `names` (empty:
-    all), and by which binding.
-    """
+    """Where one permission holds, and by which binding."""
 
     namespace: str
+    """Empty: everywhere."""
     names: frozenset[str]
+    """Empty: for all objects."""
     binding: Binding
 
 

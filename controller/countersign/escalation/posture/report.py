@@ -67,18 +67,15 @@ class Told:
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """The authorizers' answers about one agent.
-
-    `by_rbac`: its posture by RBAC alone at that time. `at`: monotonic seconds.
-
-    `twice`: whether they were asked a second time, since their answers directly after a change of
-    RBAC may be old.
-    """
+    """The authorizers' answers about one agent."""
 
     by_rbac: Posture
+    """Its posture by RBAC alone at that time."""
     said: Mapping[RbacRequest, bool]
     at: float
+    """Monotonic seconds."""
     twice: bool
+    """Whether we asked again. Directly after a change of RBAC, their answers may be old."""
 
 
 class Postures:

@@ -140,26 +140,22 @@ class Stronger:
 
 @dataclass(frozen=True, slots=True)
 class Strength:
-    """The accounts that are stronger than agents, and the roles that make an account stronger.
-
-    `found`: one reason for each account, the gravest first, without agents and the cluster's own
-    controllers.
-    `accounts`: these accounts and the controllers' accounts. `namespaces`: those that have a
-    stronger account.
-    `deep`: the namespaces that have a stronger account with rights outside its namespace.
-    `everywhere`: ClusterRoles that make an account stronger if they are bound in the whole cluster,
-    or in one of the `namespaces`.
-    `inside`: ClusterRoles that make an account stronger if they are bound in any namespace.
-    `roles`: Roles that make an account stronger.
-    """
+    """The accounts that are stronger than agents, and the roles that make an account stronger."""
 
     found: tuple[Stronger, ...] = ()
+    """One reason for each account, the gravest first, without agents and built-in controllers."""
     accounts: frozenset[Named] = BUILT_IN
+    """These accounts, and those of the controllers."""
     namespaces: frozenset[str] = frozenset({KUBE_SYSTEM})
+    """The namespaces that have a stronger account."""
     deep: frozenset[str] = frozenset({KUBE_SYSTEM})
+    """The namespaces that have a stronger account with rights outside its namespace."""
     everywhere: frozenset[str] = frozenset()
+    """ClusterRoles that make stronger if bound in the whole cluster, or in `namespaces`."""
     inside: frozenset[str] = frozenset()
+    """ClusterRoles that make stronger if bound in any namespace."""
     roles: frozenset[Named] = frozenset()
+    """Roles that make stronger."""
     far: frozenset[str] = frozenset({KUBE_SYSTEM})
     """The `deep` namespaces, and those with a cloud account or a stronger account that holds a
     direct bypass. No signature opens a stronger account there.

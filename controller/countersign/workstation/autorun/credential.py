@@ -36,13 +36,13 @@ class NoLoginError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """`context`, `kubeconfigs`: the person's. `each`: the person's name is added to `agent`."""
-
     agent: str
     server: str
     context: str
+    """The person's, like `kubeconfigs`."""
     kubeconfigs: tuple[str, ...]
     each: bool = False
+    """Whether the person's name is added to `agent`."""
 
 
 class _Unseen(Kubectl):

@@ -27,16 +27,15 @@ class Edit:
 
 @dataclass(slots=True)
 class Record:
-    """What the last `autorun` did.
-
-    `line`: its arguments. `wrapped`, `unwrapped`: contexts, with --wrap-login.
-    """
+    """What the last `autorun` did."""
 
     agent: str = ""
     line: str = ""
+    """Its arguments."""
     kubeconfigs: list[str] = field(default_factory=list)
     servers: list[str] = field(default_factory=list)
     wrapped: list[str] = field(default_factory=list)
+    """Contexts, with --wrap-login. The same holds for `unwrapped`."""
     unwrapped: list[str] = field(default_factory=list)
     edits: dict[str, Edit] = field(default_factory=dict)
 

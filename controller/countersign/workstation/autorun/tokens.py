@@ -24,17 +24,16 @@ _LONGEST: Final = 1800.0
 
 @dataclass(slots=True)
 class Answer:
-    """A credential (`status`), or why there is none.
-
-    `askers`: the processes that got it lately. Times are Unix times.
-    """
+    """A credential, or why there is none. Times are Unix times."""
 
     agent: str = ""
     status: Json = field(default_factory=dict)
+    """The credential."""
     failure: str = ""
     since: float = 0
     until: float = 0
     askers: dict[str, float] = field(default_factory=dict)
+    """The processes that got it lately."""
 
 
 def answer(
