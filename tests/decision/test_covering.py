@@ -2,7 +2,7 @@
 
 from itertools import product
 
-from countersign.decision.covering import Covering
+from countersign.decision.snapshot import Covering
 from countersign.resources.types import Requirement, Selector
 from tests.support.objects import environment
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.http import body_size
-from countersign.http.body_size import parsed_size, text_size
+from countersign.http import posts
+from countersign.http.posts import parsed_size, text_size
 
 TEXT = st.text('[]{}"\\,:aä')
 TREES = st.recursive(
@@ -26,8 +26,8 @@ def containers(tree):
 @given(tree=TREES, ascii_=st.booleans(), piece=st.integers(1, 9))
 def test_objects_and_lists_are_counted_and_brackets_in_strings_are_not(tree, ascii_, piece):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(body_size, "_FEW", -1)
-        patch.setattr(body_size, "_PIECE", piece)
+        patch.setattr(posts, "_FEW", -1)
+        patch.setattr(posts, "_PIECE", piece)
         assert parsed_size(json.dumps(tree, ensure_ascii=ascii_).encode()) == 250 * containers(tree)
 
 

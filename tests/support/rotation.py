@@ -18,8 +18,7 @@ from cryptography.x509 import verification
 from countersign.alerts.messages import Condition
 from countersign.certificates.authority import AUTHORITY_LIFE, OwnAuthority
 from countersign.certificates.rotation import FORMER, Rollover
-from countersign.certificates.serving import PERIOD, PROPAGATION, ServingCertificate
-from countersign.certificates.trust import CONFIGURATION
+from countersign.certificates.serving import CONFIGURATION, PERIOD, PROPAGATION, ServingCertificate
 from countersign.certificates.validity import Pair
 from countersign.kube.owner import ChartRole
 from tests.support.objects import environment

@@ -19,10 +19,9 @@ from typing import Any
 from countersign.cluster_state.store import ClusterStore
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import ApiError, ConflictError, NotFoundError, Part
+from countersign.kube.api import ApiError, ConflictError, NotFoundError, Part, whole_list
 from countersign.kube.document import JsonObject, parse
 from countersign.kube.errors import UnableError
-from countersign.kube.lists import listed
 from countersign.resources.names import HEARD
 from countersign.resources.schema import parse_change_request
 from countersign.resources.types import ChangeRequest
@@ -311,7 +310,7 @@ class MemoryApi:
         page = await self.get(path, accept=accept, timeout=timeout)
         if cached and self.cache:
             page = self._page(self.cache.within(path), {}, accept)
-        yield Part(listed(page), page["metadata"]["resourceVersion"])
+        yield Part(whole_list(page), page["metadata"]["resourceVersion"])
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
         self._called("POST", path, timeout)

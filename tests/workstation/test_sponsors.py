@@ -3,9 +3,9 @@
 import pytest
 
 from countersign.kube.errors import CountersignError
+from countersign.workstation.accounts import warn_of_strangers
 from countersign.workstation.additions import add
 from countersign.workstation.agent_setup import agent_documents
-from countersign.workstation.sponsors import warn_of_strangers
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.signing_desk import reviewer
 

@@ -20,7 +20,7 @@ from cryptography import x509
 
 from countersign.alerts.messages import Condition
 from countersign.certificates.authority import OwnAuthority
-from countersign.certificates.trust import trusted
+from countersign.certificates.serving import trusted
 from countersign.certificates.validity import SECRET, Pair, UnusableError, bundle, verified
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.owner import ChartRole

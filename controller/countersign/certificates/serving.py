@@ -12,11 +12,20 @@ import ssl
 from datetime import timedelta
 from typing import Final
 
+from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from countersign.certificates.trust import trusted
-from countersign.certificates.validity import SECRET, Pair, UnusableError, bundle, issued, verified
-from countersign.kube.api import Api, ApiError, Clock
+from countersign.certificates.validity import (
+    SECRET,
+    Pair,
+    UnusableError,
+    bundle,
+    issued,
+    parse,
+    verified,
+)
+from countersign.kube.api import Api, ApiError, Clock, NotFoundError
+from countersign.kube.document import items, text
 
 PERIOD: Final = 10.0
 PERIOD_AT_START: Final = 0.25  # seconds; nothing works before the first certificate
@@ -176,3 +185,19 @@ def _empty_context(client_authorities: str) -> ssl.SSLContext:
         context.verify_mode = ssl.CERT_OPTIONAL
         context.load_verify_locations(cadata=client_authorities)
     return context
+
+
+CONFIGURATION: Final = (
+    "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/countersign"
+)
+
+
+async def trusted(api: Api) -> tuple[x509.Certificate, ...]:
+    """The CA bundle of the webhook configuration, the same in every entry; empty if there is no
+    readable one. Raises ApiError.
+    """
+    try:
+        webhooks = items(await api.get(CONFIGURATION), "webhooks")
+        return parse(text(webhooks[0], "clientConfig", "caBundle"), "caBundle") if webhooks else ()
+    except (NotFoundError, UnusableError):
+        return ()

@@ -12,7 +12,7 @@ from typing import Final
 from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, approving
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, name_of
-from countersign.resources.use import Use
+from countersign.resources.outcomes import Use
 from countersign.reviewing.change_requests import (
     asker_of,
     can_confirm,

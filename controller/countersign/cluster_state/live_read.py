@@ -19,10 +19,16 @@ from countersign.cluster_state.views import Look, Question
 from countersign.decision.queues import Queues
 from countersign.decision.quorum import MOST_APPROVALS
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import METADATA_ONLY, Api, ApiError, NotFoundError
+from countersign.kube.api import (
+    METADATA_ONLY,
+    Api,
+    ApiError,
+    NotFoundError,
+    part_of_list,
+    whole_list,
+)
 from countersign.kube.document import JsonObject, name_of, namespace_of, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError, WireError
-from countersign.kube.lists import listed, part_of_list
 from countersign.resources import schema as wire
 from countersign.resources.guarded_kinds import BUILT_IN, CLAIMS, NAMESPACES, SERVICES, fixed_losses
 from countersign.resources.kept import RETAIN
@@ -389,7 +395,7 @@ class ApiLiveLook:
         page = await self._api.get(
             f"{API_ROOT}/{kind.plural}", accept=METADATA_ONLY, timeout=timeout
         )
-        metas = [wire.parse_meta(item) for item in listed(page)]
+        metas = [wire.parse_meta(item) for item in whole_list(page)]
         # Copy the known objects now, since memory changes while the others are fetched.
         kept = {
             meta.name: known[meta.name]
@@ -451,7 +457,7 @@ class ApiLiveLook:
             raise UnableError(
                 f"there are more than {_MOST_LISTED} approvals of {name}, which cannot all be looked at."
             )
-        return tuple(wire.parse_approval(item) for item in listed(page))
+        return tuple(wire.parse_approval(item) for item in whole_list(page))
 
     async def _namespace(self, name: str, timeout: float) -> Namespace | None:
         return (

@@ -2,10 +2,10 @@
 request.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
-from countersign.decision.covering import Covering
 from countersign.decision.identify import Directory
 from countersign.decision.page import Page
 from countersign.decision.queues import Queues
@@ -19,6 +19,29 @@ from countersign.resources.types import (
     ProtectedEnvironment,
     Reviewer,
 )
+
+
+class Covering:
+    """Finds the environments that cover a namespace without asking each of thousands.
+
+    It sorts them by the first label of their selector. Those without one are asked each time.
+    """
+
+    __slots__ = ("_by_label", "_others")
+
+    def __init__(self, environments: Iterable[ProtectedEnvironment]) -> None:
+        self._by_label: dict[tuple[str, str], list[tuple[int, ProtectedEnvironment]]] = {}
+        self._others: list[tuple[int, ProtectedEnvironment]] = []
+        for place, environment in enumerate(environments):
+            first = next(iter(environment.selector.match_labels.items()), None)
+            found = self._others if first is None else self._by_label.setdefault(first, [])
+            found.append((place, environment))
+
+    def of(self, namespace: str, labels: Mapping[str, str]) -> tuple[ProtectedEnvironment, ...]:
+        """In the order in which they were given."""
+        asked = chain(self._others, *(self._by_label.get(label, ()) for label in labels.items()))
+        found = sorted((place, each) for place, each in asked if each.covers(namespace, labels))
+        return tuple(each for _, each in found)
 
 
 @dataclass(frozen=True, slots=True)

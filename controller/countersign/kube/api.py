@@ -1,4 +1,4 @@
-"""The Kubernetes API and the clock as Protocols, and the API's errors.
+"""The Kubernetes API and the clock as Protocols, the API's errors, and its lists.
 
 Real and fake implementations pass one contract suite.
 """
@@ -7,8 +7,8 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple, Protocol
 
-from countersign.kube.document import JsonObject
-from countersign.kube.errors import CountersignError
+from countersign.kube.document import JsonObject, mapping, text
+from countersign.kube.errors import CountersignError, WireError
 
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 """`accept` for a list of which we only need the metadata."""
@@ -103,3 +103,34 @@ class Api(Protocol):
 
         Raises GoneError when it must start over.
         """
+
+
+def whole_list(page: JsonObject) -> Sequence[JsonObject]:
+    """The items of a whole list.
+
+    Raises WireError for any other answer, since an empty list would allow requests.
+    """
+    items, rest = part_of_list(page)
+    if rest:
+        raise WireError("the API server answered with a part of a list")
+    return items
+
+
+def part_of_list(page: JsonObject) -> tuple[Sequence[JsonObject], str]:
+    """The items of one part of a list, and the token for the next part; "" after the last.
+
+    Raises WireError.
+    """
+    if not text(page, "kind").endswith("List") or not text(page, "metadata", "resourceVersion"):
+        raise WireError(
+            f"the API server answered with no list ({text(page, 'kind') or 'no kind'}); is there a proxy in between?"
+        )
+    rest = mapping(page, "metadata").get("continue") or ""
+    if not isinstance(rest, str):
+        raise WireError("the API server answered with a part of a list that nothing can follow")
+    items = page.get("items")
+    if items is None:  # Go writes an empty list as null
+        return (), rest
+    if not isinstance(items, list) or not all(isinstance(item, Mapping) for item in items):
+        raise WireError("the API server answered with a list without items")
+    return items, rest

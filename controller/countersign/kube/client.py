@@ -18,9 +18,16 @@ from aiohttp.http_exceptions import HttpProcessingError
 from kubernetes.aio.client.configuration import Configuration
 from kubernetes.aio.client.rest import RESTClientObject
 
-from countersign.kube.api import ApiError, Clock, ConflictError, GoneError, NotFoundError, Part
+from countersign.kube.api import (
+    ApiError,
+    Clock,
+    ConflictError,
+    GoneError,
+    NotFoundError,
+    Part,
+    part_of_list,
+)
 from countersign.kube.document import JsonObject, parse, text
-from countersign.kube.lists import part_of_list
 from countersign.kube.trust import with_older_authorities
 
 MOST_OBJECTS: Final = 250

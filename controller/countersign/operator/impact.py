@@ -46,9 +46,9 @@ from countersign.resources.guarded_kinds import (
     fixed_losses,
 )
 from countersign.resources.names import ANNOTATION_CREATED_BY, PERSON
+from countersign.resources.outcomes import Use
 from countersign.resources.quantity import bytes_in
 from countersign.resources.types import ChangeRequest, Losses, ProtectFrom, Target
-from countersign.resources.use import Use
 
 T = TypeVar("T")
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from countersign.kube.document import JsonObject, items, mapping, name_of, strings, text
 from countersign.kube.words import listed
-from countersign.resources.use import Use
+from countersign.resources.outcomes import Use
 
 _NAMED: Final = 2
 

@@ -1,4 +1,4 @@
-"""The verdicts of reviewers, and the outcomes of change requests.
+"""The verdicts of reviewers, and what the status of a change request can say.
 
 They are not in `types`, since `kubectl countersign` would need 50 ms to load that.
 """
@@ -18,3 +18,13 @@ class Outcome(StrEnum):
     REJECTED = "Rejected"
     EXECUTED = "Executed"
     EXPIRED = "Expired"
+
+
+class Use(StrEnum):
+    """Whether the target of a deletion is in use. The gravest comes first."""
+
+    MOUNTED = "Mounted"
+    SERVING = "Serving"
+    RUNNING = "Running"
+    UNKNOWN = "Unknown"
+    UNUSED = "Unused"

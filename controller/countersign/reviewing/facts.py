@@ -12,8 +12,7 @@ from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
 from countersign.resources.names import ANNOTATION_MEANWHILE, ANNOTATION_REASON
-from countersign.resources.outcomes import Outcome
-from countersign.resources.use import Use
+from countersign.resources.outcomes import Outcome, Use
 from countersign.reviewing.change_requests import (
     LEFT_OUT,
     ago,

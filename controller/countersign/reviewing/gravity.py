@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Final
 
 from countersign.kube.document import JsonObject, mapping, text
-from countersign.resources.use import Use
+from countersign.resources.outcomes import Use
 from countersign.reviewing.change_requests import called, deletes, is_stop
 from countersign.reviewing.fate import fate_of
 

@@ -1,17 +1,21 @@
-"""Warns if an agent's ServiceAccount does not exist.
+"""Warns if an agent's ServiceAccount or sponsor does not exist.
 
-If the name is misspelt, nobody is held back, and the real agent can delete without signatures.
+If the account's name is misspelt, the real agent can delete without signatures.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from difflib import get_close_matches
 from typing import Final
 
-from countersign.kube.document import JsonObject, full_name_of, items, text
-from countersign.workstation.kubectl import Cluster, list_if_allowed
+from countersign.kube.document import JsonObject, full_name_of, items, name_of, text
+from countersign.kube.words import listed
+from countersign.resources.names import GROUP
+from countersign.resources.usernames import folded
+from countersign.workstation.kubectl import Cluster, list_all, list_if_allowed
 from countersign.workstation.terminal import Terminal, yellow
 
 _ALIKE: Final = 0.8
+_SHOWN: Final = 5
 
 
 def accounts_in(cluster: Cluster) -> frozenset[str] | None:
@@ -69,3 +73,32 @@ def _exists(name: str, accounts: Collection[str]) -> bool:
 def _sentence(name: str, accounts: Collection[str]) -> str:
     near = get_close_matches(name, accounts, n=1, cutoff=_ALIKE)
     return f"There is no ServiceAccount {name}, so this name holds nobody back.{f' Did you mean {near[0]}?' if near else ''}"
+
+
+def warn_of_strangers(
+    cluster: Cluster, terminal: Terminal, identities: Sequence[JsonObject]
+) -> None:
+    """Warn if a sponsor is no Reviewer. Raises KubectlError.
+
+    If the name is misspelt, the real sponsor could sign for their own agent.
+    """
+    reviewers = list_all(cluster, f"reviewers.{GROUP}")
+    known = [
+        folded(name)
+        for each in reviewers
+        for name in (name_of(each), *items(each, "spec", "usernames"))
+    ]
+    strangers = [
+        name
+        for each in identities
+        for name in items(each, "spec", "sponsors")
+        if folded(name) not in known
+    ]
+    if strangers:
+        near = get_close_matches(folded(strangers[0]), known, n=1) if len(strangers) == 1 else []
+        terminal.say(
+            yellow(
+                f"Not registered as reviewers: {listed(strangers, _SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"
+            ),
+            " A sponsor who can sign under another name can sign for their own agent.",
+        )

@@ -14,13 +14,12 @@ from typing import Any, Final
 from countersign.kube.document import Json, JsonObject, full_name_of, name_of, namespace_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import API_VERSION, MANUAL
-from countersign.workstation.accounts import warn_of_absent_accounts
+from countersign.workstation.accounts import warn_of_absent_accounts, warn_of_strangers
 from countersign.workstation.arguments import kubectl_of
 from countersign.workstation.current_context import current_context
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.manifest_yaml import to_yaml
 from countersign.workstation.program_name import program
-from countersign.workstation.sponsors import warn_of_strangers
 from countersign.workstation.terminal import NoTerminalError, Terminal, green, red, write_document
 
 _IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})

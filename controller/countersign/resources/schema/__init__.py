@@ -6,13 +6,12 @@ Every `parse_*` raises WireError.
 from countersign.kube.errors import WireError
 from countersign.resources.schema.agent_identity import AGENT_IDENTITY, parse_agent_identity
 from countersign.resources.schema.approval import APPROVAL, parse_approval
-from countersign.resources.schema.base import Kind
+from countersign.resources.schema.base import Kind, parse_meta, parse_namespace
 from countersign.resources.schema.change_request import (
     CHANGE_REQUEST,
     parse_change_request,
     render_change_request,
 )
-from countersign.resources.schema.namespace import parse_meta, parse_namespace
 from countersign.resources.schema.protected_environment import (
     PROTECTED_ENVIRONMENT,
     parse_environment,

@@ -24,11 +24,12 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
 from countersign.kube import durations, times
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, items, strings, text
 from countersign.kube.errors import WireError
 from countersign.resources.cloud import ROLE_FORMS, ROLES
+from countersign.resources.digests import digest_deleted
 from countersign.resources.names import API_VERSION, GROUP
-from countersign.resources.types import Meta
+from countersign.resources.types import Meta, Namespace
 
 # No backslashes: each is a CEL literal in the CRDs too.
 DNS_LABEL: Final = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
@@ -308,3 +309,24 @@ def _sentence(error: ErrorDetails) -> str:
         return SHAPES[error["ctx"]["pattern"]]
     sentence = error["msg"].removeprefix("Value error, ")
     return sentence[:1].lower() + sentence[1:] if sentence.startswith("Input ") else sentence
+
+
+def parse_namespace(obj: JsonObject) -> Namespace:
+    """Raises WireError."""
+    meta = read_meta(obj, "namespaces")
+    owners = frozenset(text(owner, "uid") for owner in items(obj, "metadata", "ownerReferences"))
+    return Namespace(
+        meta,
+        strings(obj, "metadata", "labels"),
+        strings(obj, "metadata", "annotations"),
+        digest_deleted(obj),
+        owners,
+    )
+
+
+def parse_meta(obj: JsonObject) -> Meta:
+    """The metadata of an object of any kind.
+
+    Raises WireError.
+    """
+    return read_meta(obj, "object")

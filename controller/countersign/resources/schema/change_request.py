@@ -18,7 +18,7 @@ from countersign.resources.names import (
     API_VERSION,
     UNDONE,
 )
-from countersign.resources.outcomes import Outcome
+from countersign.resources.outcomes import Outcome, Use
 from countersign.resources.schema.base import (
     AGE,
     API_GROUP,
@@ -35,7 +35,6 @@ from countersign.resources.schema.base import (
     read,
 )
 from countersign.resources.types import Change, ChangeRequest, Cluster, Losses, Requester, Target
-from countersign.resources.use import Use
 
 _Uid = Annotated[str, Field(max_length=128)]
 _Digest = Annotated[str, Field(max_length=71, pattern=DIGEST)]
