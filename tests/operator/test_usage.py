@@ -2,7 +2,8 @@
 
 import pytest
 
-from countersign.cluster_state.live_read import ApiLiveLook, target_path
+from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.targets import target_path
 from countersign.kube.api import ApiError
 from countersign.operator.impact import ApiImpact
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_PERSON
