@@ -61,7 +61,7 @@ def holder(api):
 
 
 async def test_the_first_takes_it(api, one):
-    assert one.held
+    assert one.leads
     assert api.objects[PATH]["spec"] == {
         "holderIdentity": "one",
         "leaseDurationSeconds": 15,
@@ -88,7 +88,7 @@ async def test_a_holder_that_renews_keeps_it(time, api, one):
         for _ in range(100):
             await asyncio.sleep(0.1)
         assert holder(api) == "one"
-        assert not two.held
+        assert not two.leads
 
 
 async def test_released_it_is_free_at_once(time, api, one):
@@ -96,7 +96,7 @@ async def test_released_it_is_free_at_once(time, api, one):
     before = time.now()
     await lease(api, time, "two").acquire()
     assert time.now() == before
-    assert not one.held
+    assert not one.leads
 
 
 async def test_a_pod_that_starts_again_waits_for_nobody(time, api):
@@ -121,7 +121,7 @@ async def test_the_process_must_end_when_it_cannot_renew(time, api, one):
     with pytest.raises(LeaseLost, match="could not be renewed for 10 s"):
         await one.hold()
     assert RENEW_DEADLINE <= (time.now() - before).total_seconds() < DURATION
-    assert not one.held
+    assert not one.leads
 
 
 async def test_a_slow_api_server_does_not_lose_its_operator(api, one):
@@ -129,7 +129,7 @@ async def test_a_slow_api_server_does_not_lose_its_operator(api, one):
     async with running(one.hold()):
         for _ in range(100):
             await asyncio.sleep(0)
-        assert one.held
+        assert one.leads
 
 
 async def test_who_renews_too_slowly_ends_before_another_may_take_it(time, api, one):
@@ -163,7 +163,7 @@ class TestUnderSomebodysPolicy:
             for _ in range(200):
                 await asyncio.sleep(0.1)
             assert not holding.done()
-            assert (one.held, other.held) == (True, False)
+            assert (one.leads, other.leads) == (True, False)
 
     async def test_the_holder_goes_on_alone_when_it_is_refused(self, time, api, one):
         api.failing["PUT", PATH] = self.REFUSED

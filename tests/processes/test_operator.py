@@ -15,17 +15,17 @@ from countersign.processes.operator import Operator
 
 class Lease:
     def __init__(self):
-        self.held = False
+        self.leads = False
         self.free = asyncio.Event()
         self.lost = asyncio.Event()
 
     async def acquire(self):
         await self.free.wait()
-        self.held = True
+        self.leads = True
 
     async def hold(self):
         await self.lost.wait()
-        self.held = False
+        self.leads = False
         raise LeaseLost("lost")
 
 
@@ -111,7 +111,7 @@ class TestHealth:
         try:
             async with httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}") as client:
                 standing_by = await client.get("/readyz")
-                process.lease.held = True
+                process.lease.leads = True
                 not_yet = await client.get("/readyz")
                 process.upkeep.done_once = True
                 leading = await client.get("/readyz")

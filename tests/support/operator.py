@@ -29,7 +29,7 @@ from countersign.operator.history_room import Room
 from countersign.operator.impact import ApiImpact
 from countersign.operator.keeping import History, KeptDeletions
 from countersign.operator.kept_objects import KeptObjects
-from countersign.operator.lifecycle import Keeping, Lifecycle
+from countersign.operator.lifecycle import Cleanup, Lifecycle
 from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.operator.outage import Outage
 from countersign.operator.protection import Protection
@@ -156,7 +156,7 @@ class Operator:
             impact=ApiImpact(self.api, live),
             kept=self.keeping,
             notices=self.notices,
-            keeping=Keeping(cool_off=HOUR, keep_ended=timedelta(days=7)),
+            cleanup=Cleanup(cool_off=HOUR, keep_ended=timedelta(days=7)),
         )
         for kind in SETTINGS:
             self.watches.follow(path_of(kind.resource), self.lifecycle.observe)

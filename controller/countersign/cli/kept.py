@@ -228,8 +228,8 @@ def newest(
     found = [each for each in kept if name in (each.name, each.called)]
     if not found:
         return None
-    standing = still_there(cluster, found)
-    made = [each for each in found if each.name not in standing]
+    unmade = still_there(cluster, found)
+    made = [each for each in found if each.name not in unmade]
     if not made and not found[0].is_namespace:
         return None  # the history may have a change, such as a signed stop
     if not made:
@@ -266,25 +266,23 @@ def still_there(cluster: Cluster, kept: Sequence[Record]) -> Collection[str]:
         else []
     )
     alive = {uid_of(each) for some in found for each in some if not is_ending(each)}
-    standing = [
+    unmade = [
         each
         for each in kept
         if text(each.target, "uid") in alive or ANNOTATION_UNUSED in each.annotations
     ]
-    names = [text(disk, "name") for each in standing for disk in items(each.told, "volumes")]
+    names = [text(disk, "name") for each in unmade for disk in items(each.told, "volumes")]
     free = {
         name_of(disk)
         for disk in present(cluster, "persistentvolumes", names)
         if text(disk, "status", "phase") != "Bound"
     }
-    standing = [
+    unmade = [
         each
-        for each in standing
+        for each in unmade
         if free.isdisjoint(text(disk, "name") for disk in items(each.told, "volumes"))
     ]
-    return {
-        each.name for each in standing if not (each.is_namespace and _was_emptied(cluster, each))
-    }
+    return {each.name for each in unmade if not (each.is_namespace and _was_emptied(cluster, each))}
 
 
 def _was_emptied(cluster: Cluster, record: Record) -> bool:

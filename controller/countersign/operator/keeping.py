@@ -23,7 +23,7 @@ from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.operator.kept_own_work import OwnVolumes
 from countersign.operator.kept_words import balancers, in_history, not_in_history, sentence, unkept
 from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, fixed_losses
-from countersign.resources.kept import RETAIN, Held, KeptRecord, Volume, held_as
+from countersign.resources.kept import RETAIN, KeptRecord, ListedVolume, Volume, as_listed
 from countersign.resources.types import ChangeRequest, Target
 
 _SECONDS: Final = 10.0
@@ -180,14 +180,14 @@ class KeptDeletions:
 
     async def _going(self, request: ChangeRequest) -> list[Volume]:
         """The volumes whose claims would be deleted with the target. Raises CountersignError."""
-        target, held = (
+        target, bound = (
             request.target,
-            [each for each in self._objects.volumes.values() if each.is_held],
+            [each for each in self._objects.volumes.values() if each.has_claim],
         )
         if target.kind == NAMESPACES:
-            return [each for each in held if each.namespace == target.name]
+            return [each for each in bound if each.namespace == target.name]
         if target.kind == CLAIMS:
-            return [each for each in held if each.uid_of_claim == target.uid]
+            return [each for each in bound if each.uid_of_claim == target.uid]
         if fixed_losses(target) is not None:
             return []
         now = self._clock.now()
@@ -198,7 +198,7 @@ class KeptDeletions:
                 f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
             )
             self._owned[request.meta.name] = (now, claims)
-        return [each for each in held if each.user in claims]
+        return [each for each in bound if each.user in claims]
 
     async def _write(
         self,
@@ -231,7 +231,7 @@ class KeptDeletions:
             },
             "requester": request.requester.username,
             "approved": render_time(self._clock.now()),
-            "volumes": list((listed | {each.name: held_as(each) for each in going}).values()),
+            "volumes": list((listed | {each.name: as_listed(each) for each in going}).values()),
             # Only an older plugin shows it.
             "notCopied": [
                 "everything but claims: a newer kubectl countersign brings the rest back"
@@ -271,5 +271,5 @@ class KeptDeletions:
             await self._afterwards.reconcile(snapshot)
 
 
-def _as_json(held: Held) -> Json:
-    return {member: getattr(held, member) for member in Held.__slots__}
+def _as_json(volume: ListedVolume) -> Json:
+    return {member: getattr(volume, member) for member in ListedVolume.__slots__}

@@ -18,7 +18,7 @@ from countersign.kube.errors import UnableError
 from countersign.kube.times import render_time
 from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.resources.guarded_kinds import NAMESPACES
-from countersign.resources.kept import Held, KeptRecord, Volume
+from countersign.resources.kept import KeptRecord, ListedVolume, Volume
 from countersign.resources.names import ANNOTATION_UNDONE, ANNOTATION_UNUSED, UNDONE
 from countersign.resources.outcomes import Outcome
 from countersign.resources.types import ChangeRequest, Target
@@ -26,11 +26,11 @@ from countersign.resources.types import ChangeRequest, Target
 _log = logging.getLogger(__name__)
 _NEVER_MADE: Final = frozenset({Outcome.REJECTED, Outcome.EXPIRED})
 _SECONDS: Final = 10.0
-# After `discard`, the operator keeps no volumes for so long, so that people can uninstall.
+# After `discard`, the operator keeps no volumes for this time, so that people can uninstall.
 _AFTER_DISCARD: Final = timedelta(minutes=1)
 # The longest time between the webhook's answer and the beginning of the deletion.
 IN_FLIGHT: Final = timedelta(minutes=1)
-# So much longer stays the data of an undo that has not ended.
+# While an undo has not ended, its data stays this much longer.
 _WHILE_UNDOING: Final = timedelta(days=1)
 
 
@@ -163,7 +163,7 @@ class Afterwards:
     async def _has_its_claim(self, volume: Volume) -> bool:
         """Whether the claim that the mark names still has the volume, and nobody is deleting it."""
         mark = volume.mark
-        if mark is None or not volume.is_held or volume.uid_of_claim != mark.uid:
+        if mark is None or not volume.has_claim or volume.uid_of_claim != mark.uid:
             return False
         return await self._stands(volume.claimed_by)
 
@@ -184,12 +184,12 @@ class Afterwards:
         left = 0
         namespaces = {each.claim.partition("/")[0] for each in record.volumes}
         allowed = {namespace: await self._is_named(namespace, record) for namespace in namespaces}
-        for held in record.volumes:
-            volume = self._objects.volumes.get(held.name)
+        for listed in record.volumes:
+            volume = self._objects.volumes.get(listed.name)
             if (
                 volume is None
-                or volume.user != held.claim
-                or self._has_moved_on(volume, held, record)
+                or volume.user != listed.claim
+                or self._has_moved_on(volume, listed, record)
             ):
                 continue
             mark = volume.mark
@@ -198,7 +198,7 @@ class Afterwards:
             if (
                 volume.phase == "Bound"
                 and volume.uid_of_claim
-                and (volume.uid_of_claim != held.uid or await self._stands(volume.claimed_by))
+                and (volume.uid_of_claim != listed.uid or await self._stands(volume.claimed_by))
             ):
                 # It stays on Retain: people may delete what came back, and begin again.
                 if mark != volume.mark:
@@ -207,12 +207,12 @@ class Afterwards:
             left += 1
             if not volume.uid_of_claim:
                 if not allowed[volume.namespace]:  # the namespace was deleted again
-                    await self._objects.patch(volume, {"claimRef": {"uid": held.uid}}, mark)
+                    await self._objects.patch(volume, {"claimRef": {"uid": listed.uid}}, mark)
             # A volume that a new claim has just taken may still say Released.
             elif (
-                not volume.is_held
+                not volume.has_claim
                 and allowed[volume.namespace]
-                and (volume.uid_of_claim == held.uid or not await self._stands(volume.claimed_by))
+                and (volume.uid_of_claim == listed.uid or not await self._stands(volume.claimed_by))
             ):
                 await self._objects.patch(
                     volume,
@@ -224,7 +224,7 @@ class Afterwards:
             await self._objects.note(record, ANNOTATION_UNDONE, now)
             await self._tell(request, f"Brought back at {render_time(now)}.")
 
-    def _has_moved_on(self, volume: Volume, held: Held, record: KeptRecord) -> bool:
+    def _has_moved_on(self, volume: Volume, listed: ListedVolume, record: KeptRecord) -> bool:
         """Whether the volume came back, and was signed away again."""
         later = (
             other
@@ -232,7 +232,7 @@ class Afterwards:
             if other.approved > record.approved and not other.unused
         )
         return any(
-            each.name == volume.name and each.uid != held.uid
+            each.name == volume.name and each.uid != listed.uid
             for other in later
             for each in other.volumes
         )
@@ -256,7 +256,7 @@ class Afterwards:
             return
         spec: Json = {"persistentVolumeReclaimPolicy": mark.policy}
         version = ""
-        if (volume.is_held and volume.uid_of_claim != mark.uid) or not volume.claim:
+        if (volume.has_claim and volume.uid_of_claim != mark.uid) or not volume.claim:
             spec = {}
         # No new claim has taken the volume; Kubernetes only deletes a volume that counts as
         # released.
@@ -270,11 +270,11 @@ class Afterwards:
         were on Retain before have no mark, and stay for good: a claim of the old name in any later
         namespace would get their data.
         """
-        for held in record.volumes:
-            volume = self._objects.volumes.get(held.name)
-            if volume and volume.user == held.claim and not (volume.uid_of_claim or volume.mark):
+        for listed in record.volumes:
+            volume = self._objects.volumes.get(listed.name)
+            if volume and volume.user == listed.claim and not (volume.uid_of_claim or volume.mark):
                 await self._objects.patch(
-                    volume, {"claimRef": {"uid": held.uid}}, None, version=volume.version
+                    volume, {"claimRef": {"uid": listed.uid}}, None, version=volume.version
                 )
 
     async def _end(

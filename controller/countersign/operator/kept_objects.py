@@ -107,7 +107,7 @@ class KeptObjects:
             ):
                 return  # the watch is behind the answer to our own write
             self.volumes[name] = volume
-            if volume.is_held and volume != before:
+            if volume.has_claim and volume != before:
                 self._wake()  # it may be somebody's own work
         if before is not None and before.mark:
             self._wake()

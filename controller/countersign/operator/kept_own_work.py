@@ -16,7 +16,7 @@ from countersign.kube.api import Clock
 from countersign.kube.document import text
 from countersign.kube.times import render_time
 from countersign.operator.kept_objects import KeptObjects
-from countersign.resources.kept import RETAIN, KeptRecord, Volume, held_as
+from countersign.resources.kept import RETAIN, KeptRecord, Volume, as_listed
 from countersign.resources.names import OWN_WORK, PERSON
 
 _MOST: Final = 50  # disks of deleted claims for one maker: clouds limit the number of disks
@@ -37,7 +37,7 @@ class OwnVolumes:
         bound = [
             each
             for each in self._objects.volumes.values()
-            if each.is_held and each.policy != RETAIN
+            if each.has_claim and each.policy != RETAIN
         ]
         self._of_nobody &= set(bound)
         for volume in reversed(bound):
@@ -84,7 +84,7 @@ class OwnVolumes:
             "signers": [],
             "approved": render_time(self._clock.now()),
             "until": render_time(until),
-            "volumes": [held_as(volume)],
+            "volumes": [as_listed(volume)],
         }
         await self._objects.write(name, said, [claim], environments)
         await self._objects.take(self._objects.volumes.get(volume.name, volume), name, until, maker)

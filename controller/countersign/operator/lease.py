@@ -59,13 +59,13 @@ class Lease:
         self._record: _Record | None = None  # as last read
         self._written_last: _Record | None = None  # as the API server stored it
         self._record_seen = 0.0
-        self.held = False
+        self.leads = False
 
     async def acquire(self) -> None:
         """Return once this process holds the lease."""
-        while not self.held:
-            self.held = await self._try()
-            if not self.held:
+        while not self.leads:
+            self.leads = await self._try()
+            if not self.leads:
                 await asyncio.sleep(RETRY)
         _log.info("holding the lease %s as %s", self._name, self._identity)
 
@@ -78,7 +78,7 @@ class Lease:
             await asyncio.sleep(RETRY)
             left = RENEW_DEADLINE - (self._clock.monotonic() - renewed)
             if left <= 0:
-                self.held = False
+                self.leads = False
                 raise LeaseLost(
                     f"The lease {self._name} could not be renewed for {RENEW_DEADLINE:.0f} s."
                 )
@@ -87,14 +87,14 @@ class Lease:
                 # now. Others may take the lease 15 s after the record.
                 renewed = self._clock.monotonic()
             elif self._record is not None and self._record.holder not in ("", self._identity):
-                self.held = False
+                self.leads = False
                 raise LeaseLost(f"The lease {self._name} is held by {self._record.holder} now.")
 
     async def release(self) -> None:
         """Release it, so that the next process can lead at once."""
-        if not self.held:
+        if not self.leads:
             return
-        self.held = False
+        self.leads = False
         try:
             lease = await self._api.get(self._path)
             if text(lease, "spec", "holderIdentity") == self._identity:

@@ -1,4 +1,4 @@
-"""Keeps the status of change requests: impact, losses, signatures, outcome. Deletes old ones.
+"""Writes the status of change requests: impact, losses, signatures, outcome. Deletes old ones.
 
 The webhook reads only `Executed` in this status, which ends the round of a creation or update. Both
 use `decision/quorum.py`, so they agree.
@@ -65,10 +65,8 @@ _BREATH: Final = 500
 
 
 @dataclass(frozen=True, slots=True)
-class Keeping:
-    """Times from the installation's settings (docs/rules.md): the pause after a rejection, and how
-    long to keep ended requests.
-    """
+class Cleanup:
+    """The settings that say when an ended request is deleted."""
 
     cool_off: timedelta
     keep_ended: timedelta
@@ -95,7 +93,7 @@ class Lifecycle:
         impact: ApiImpact,
         kept: KeptDeletions,
         notices: Notices,
-        keeping: Keeping,
+        cleanup: Cleanup,
     ) -> None:
         self._api = api
         self._clock = clock
@@ -104,16 +102,15 @@ class Lifecycle:
         self._impact = impact
         self._kept = kept
         self._notices = notices
-        self._keeping = keeping
+        self._cleanup = cleanup
         # By request: when its target was read, and whether that worked.
         self._looked: dict[str, tuple[datetime, bool]] = {}
         # By request: after a failure, the earliest time to count the impact again.
         self._count_again: dict[str, datetime] = {}
         # Digests of our settings, and when each was last seen, to recognise executed changes.
         self._written: dict[str, datetime] = {}
-        self._current: dict[
-            str, tuple[str, str]
-        ] = {}  # by the UID of a setting: the digests `old` that an update and a deletion would have now
+        # By the UID of a setting: the digests `old` that an update and a deletion would have now.
+        self._current: dict[str, tuple[str, str]] = {}
         self._rests: dict[str, _Rest] = {}
         self._settings: Snapshot | None = None  # each change of a setting creates a new snapshot
         # Namespaces with an open request for an update, and the digests after that update.
@@ -385,7 +382,7 @@ class Lifecycle:
         count again.
         """
         approvals = snapshot.approvals.get(request.meta.name, ())
-        until = kept_until(request, approvals, self._keeping)
+        until = cleanup_time(request, approvals, self._cleanup)
         if now < until:
             return until
         if keeps_registration_closed(request, snapshot):
@@ -429,14 +426,16 @@ def keeps_registration_closed(request: ChangeRequest, snapshot: Snapshot) -> boo
     return request.meta.name == first
 
 
-def kept_until(request: ChangeRequest, approvals: Iterable[Approval], keeping: Keeping) -> datetime:
+def cleanup_time(
+    request: ChangeRequest, approvals: Iterable[Approval], cleanup: Cleanup
+) -> datetime:
     """When the request may be deleted: `keep_ended` after its expiry, and after the pause that
     follows a rejection.
     """
     ends = [request.expires_at]
     ends += [
-        a.meta.created + keeping.cool_off
+        a.meta.created + cleanup.cool_off
         for a in approvals
         if a.verdict is ReviewerVerdict.REJECT and a.meta.created is not None
     ]
-    return max(ends) + keeping.keep_ended
+    return max(ends) + cleanup.keep_ended

@@ -91,11 +91,11 @@ async def _listen(parts: Operator) -> web.AppRunner:
         return web.Response(text="ok\n")
 
     async def readyz(_: web.Request) -> web.Response:
-        if parts.lease.held and not all(loop.done_once for loop in parts.loops):
+        if parts.lease.leads and not all(loop.done_once for loop in parts.loops):
             return web.Response(
                 status=503, text="leading, but the first reconcile round has not finished\n"
             )
-        return web.Response(text="leading\n" if parts.lease.held else "standing by\n")
+        return web.Response(text="leading\n" if parts.lease.leads else "standing by\n")
 
     async def metrics(_: web.Request) -> web.Response:
         body, content_type = parts.metrics.exposition()

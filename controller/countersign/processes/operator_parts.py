@@ -48,7 +48,7 @@ from countersign.operator.impact import ApiImpact
 from countersign.operator.keeping import History, KeptDeletions
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lease import Lease
-from countersign.operator.lifecycle import Keeping, Lifecycle
+from countersign.operator.lifecycle import Cleanup, Lifecycle
 from countersign.operator.loop import Reconciler, Upkeep
 from countersign.operator.observed_owners import DataOwners
 from countersign.operator.operator_metrics import UpkeepMetrics
@@ -224,7 +224,7 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
         impact=ApiImpact(base.api, base.live),
         kept=kept,
         notices=base.notices,
-        keeping=Keeping(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
+        cleanup=Cleanup(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
     )
     for kind in SETTINGS:
         base.watches.follow(path_of(kind.resource), lifecycle.observe)

@@ -96,7 +96,7 @@ class Volume:
         )
 
     @property
-    def is_held(self) -> bool:
+    def has_claim(self) -> bool:
         """Whether a claim has the volume, so that deleting the claim could delete the data."""
         return bool(self.uid_of_claim) and self.phase not in ("Released", "Failed")
 
@@ -106,7 +106,7 @@ class Volume:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class ListedVolume:
     """A volume as a record lists it."""
 
     name: str
@@ -127,7 +127,7 @@ class KeptRecord:
     uid: str
     approved: datetime
     until: datetime
-    volumes: tuple[Held, ...]
+    volumes: tuple[ListedVolume, ...]
     told: JsonObject
     """The record's members, without `volumes`."""
     undo: tuple[str, ...] = ()
@@ -177,7 +177,7 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
             approved=parse_time(text(written, "approved")),
             until=parse_time(text(written, "until")),
             volumes=tuple(
-                Held(**{member: text(each, member) for member in Held.__slots__})
+                ListedVolume(**{member: text(each, member) for member in ListedVolume.__slots__})
                 for each in items(written, "volumes")
             ),
             undo=tuple(
@@ -223,7 +223,7 @@ def _mark(written: str) -> KeptMark | None:
     )
 
 
-def held_as(volume: Volume) -> Json:
+def as_listed(volume: Volume) -> Json:
     """The entry of a record for a volume that is kept now, or was already."""
     policy = volume.mark.policy if volume.mark else volume.policy
     return {
