@@ -96,7 +96,7 @@ class Agent:
     """Sorted, like `sponsors`."""
     sponsors: tuple[str, ...]
     key: str
-    """Names the requester in the act (docs/rules.md, requester.key)."""
+    """Names the requester in the act (docs/signed-text.md, The act)."""
 
 
 @dataclass(frozen=True, slots=True)

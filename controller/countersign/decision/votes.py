@@ -1,4 +1,4 @@
-"""Who may sign a change request, and whether a signature is theirs (docs/rules.md, Signatures).
+"""Who may sign a change request, and whether a signature is theirs (docs/signed-text.md).
 
 `quorum.py` counts them.
 

@@ -298,7 +298,7 @@ class Losses:
 class Requester:
     username: str
     key: str
-    """Names the requester in the act (docs/rules.md, requester.key)."""
+    """Names the requester in the act (docs/signed-text.md, The act)."""
     agents: tuple[str, ...] = ()
     """Sorted, like `sponsors`."""
     sponsors: tuple[str, ...] = ()
@@ -360,6 +360,6 @@ class Namespace:
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     digest: str
-    """What a deletion of it binds (docs/rules.md, Digests)."""
+    """What a deletion of it binds (docs/signed-text.md, Digests)."""
     owners: frozenset[str] = frozenset()
     """UIDs."""

@@ -1,4 +1,4 @@
-"""The act, its names, and the text that a reviewer signs (docs/rules.md).
+"""The act, its names, and the text that a reviewer signs (docs/signed-text.md).
 
 Signatures cannot be migrated: never change what this module computes for a given input.
 """

@@ -1,4 +1,4 @@
-"""The text that a reviewer signs once for several change requests (docs/rules.md, Several at once).
+"""The text that a reviewer signs once for several change requests (docs/signed-text.md).
 
 Signatures cannot be migrated: never change what this module computes for a given input.
 """

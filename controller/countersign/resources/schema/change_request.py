@@ -1,6 +1,6 @@
 """ChangeRequest: the record made when a guarded change is refused; what a reviewer signs.
 
-The order of the spec's fields is the order of the statement (docs/rules.md, The statement): it
+The order of the spec's fields is the order of the statement (docs/signed-text.md): it
 cannot change any more.
 """
 
