@@ -266,9 +266,10 @@ class Afterwards:
         await self._objects.patch(volume, spec, None, version=version)
 
     async def _lock(self, record: KeptRecord) -> None:
-        """Take back the volumes that an undo has freed, and that no claim has taken. Those that
-        were on Retain before have no mark, and stay for good: a claim of the old name in any later
-        namespace would get their data.
+        """Take back the volumes that an undo has freed, and that no claim has taken.
+
+        Volumes that were on Retain before have no mark, and stay for good. Without this, a later
+        claim of the old name would get their data.
         """
         for listed in record.volumes:
             volume = self._objects.volumes.get(listed.name)

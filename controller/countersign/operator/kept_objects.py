@@ -166,7 +166,7 @@ class KeptObjects:
 
         Raises ApiError.
 
-        `claims`: as they are stored. Through them the volumes come back, whoever deletes them.
+        `claims`: as they are stored. `undo` creates them again, to get the volumes back.
         """
         before = (
             text(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS)

@@ -50,7 +50,7 @@ _LOOK_EVERY: Final = timedelta(seconds=15)
 
 _LOOK_EVERY_APPROVED: Final = timedelta(seconds=1)
 
-# Not reported: it lasts two seconds, and whoever signed waits for the outcome.
+# The status never shows this state: it lasts two seconds, and the reviewer waits for the outcome.
 _PREPARING: Final = End(Outcome.PENDING, "")
 
 _LIVE_TIMEOUT: Final = 5.0
@@ -190,8 +190,8 @@ class Lifecycle:
     ) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
         """The requests to process, and what their state depends on.
 
-        The newest news comes first: after a restart, thousands of old requests may be waiting. Then
-        comes what has waited longest.
+        Changed requests come first, the newest in front: after a restart, thousands may be waiting.
+        Then come the requests that have waited longest.
         """
         news, waiting = [], []
         for place, request in enumerate(reversed(tuple(snapshot.requests.values()))):

@@ -323,7 +323,7 @@ class Protection:
         return failed
 
     async def _tell(self, reports: Sequence[Report]) -> None:
-        """What is in force, and who can sign.
+        """Report what is in force, and who can sign.
 
         If too few people are left since the last round, an Event says so too.
         """

@@ -63,10 +63,9 @@ async def _until(stop: asyncio.Event, parts: Operator) -> int:
 
 async def _work(parts: Operator) -> None:
     await parts.watches.tried()
-    # Before the guards are written: what was compiled by another process is not to fall out of
-    # them.
+    # Find the owners of data first. Otherwise the new guards would lack those that the old ones have.
     await parts.owners.look()
-    await parts.outage.look()  # before anything is said of the webhook
+    await parts.outage.look()  # before any status describes the webhook
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(parts.owners.run())
         for loop in parts.loops:

@@ -1,7 +1,7 @@
 """The parts of the operator's process, and how they are connected.
 
-`build_operator` lists them. Each promise has a function of its own that makes its parts, and tells
-them what happens in the cluster.
+`build_operator` lists them. For each promise, one function builds its parts, and connects them to
+the watches.
 """
 
 import asyncio
@@ -114,7 +114,7 @@ def build_operator(settings: Settings) -> Operator:
         owners.condition,
         fields=lambda: {"strongerAccounts": strengths.sentences()},
     )
-    # Tampering first: a guard that is put back belongs to the lockdown that stands.
+    # Tampering comes first, so that a restored guard counts towards the current lockdown.
     holding = (outage, tampering, protection)
     telling = (
         bulletin,
@@ -154,14 +154,13 @@ def build_operator(settings: Settings) -> Operator:
 class _Base:
     """What most parts need.
 
-    `urgent` begins a round of what holds agents back, `woken` one of what tells people.
+    `urgent` wakes the loop that writes the guards. `woken` wakes the loop that informs people.
     """
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self.api = build_api(settings, "operator")
-        # On a node whose clock is wrong, it would else end requests too early or too late, and
-        # delete kept data.
+        # With the node's own clock, a wrong time would end requests early, and delete kept data.
         self.clock = ServerClock(SystemClock(), lambda: self.api.clock_ahead)
         self.metrics = UpkeepMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
@@ -233,7 +232,7 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
 
 
 def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...]:
-    """What people are told outside the cluster."""
+    """The parts that send messages to people."""
     post = ApprisePost()
     outbox = Outbox(post, senders, base.metrics)
     known = KnownAddresses(base.api, base.owner, namespace=base.settings.namespace)

@@ -1,4 +1,4 @@
-"""What both processes begin with."""
+"""The version and the API client, for all processes."""
 
 from importlib.metadata import version
 

@@ -318,9 +318,7 @@ class ChangeRequest:
     round: int
     expires_at: datetime
     statement: str | None = ""
-    """None: the statement that follows from the other fields (signatures/statement.py), of which
-    memory keeps no copy.
-    """
+    """None saves memory: the statement follows from the other fields (signatures/statement.py)."""
     executed: bool = False
     """Whether the status says `Executed`. This can only end a round, and never allows a request."""
     undone: bool = False

@@ -37,7 +37,7 @@ _UNDONE: Final = "Brought back"
 _KNOWN: Final = frozenset(
     {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
 )
-"""The API groups of which we know what a deletion takes along.
+"""For these API groups, we know what a deletion takes along.
 
 Other kinds have controllers that may delete anything, also outside the cluster.
 """

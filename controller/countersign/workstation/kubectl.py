@@ -1,5 +1,5 @@
-"""Asks the API server through kubectl, as the person has it: kubeconfig, proxies, exec plugins and
-impersonation all count.
+"""Asks the API server through kubectl. The person's kubeconfig, proxies, exec plugins and
+impersonation all apply.
 
 Python's clients for Kubernetes ignore some of these in silence, and take four times as long to
 start.
@@ -62,7 +62,7 @@ class KubectlError(CountersignError):
     def may_pass(self) -> bool:
         """Whether the same call may succeed later, as after an outage.
 
-        Otherwise somebody has to mend something.
+        Otherwise a person must fix something first.
         """
         return bool(self.answer) and not (self.forbidden or self.not_found or _remedy(self.answer))
 

@@ -2,8 +2,8 @@
 read.
 
 The models are the source of the CRDs (resources/crds.py), so each constraint stands here once: the
-API server and we check the same. Every string and list is bounded, which the API server needs to
-bound the cost of CEL rules, and reviewers need to read on one screen.
+API server and we check the same. Every string and list has a limit. The API server needs that to bound the cost of CEL rules, and
+reviewers need it to read an object on one screen.
 """
 
 from collections.abc import Mapping
