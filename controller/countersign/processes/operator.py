@@ -63,7 +63,7 @@ async def _until(stop: asyncio.Event, parts: Operator) -> int:
 
 async def _work(parts: Operator) -> None:
     await parts.watches.tried()
-    # Find the owners of data first. Otherwise the new guards would lack those that the old ones have.
+    # Find the owners of data first. Otherwise the new guards would lack owners that the old have.
     await parts.owners.look()
     await parts.outage.look()  # before any status describes the webhook
     async with asyncio.TaskGroup() as tasks:

@@ -2,7 +2,9 @@
 read.
 
 The models are the source of the CRDs (resources/crds.py), so each constraint stands here once: the
-API server and we check the same. Every string and list has a limit. The API server needs that to bound the cost of CEL rules, and
+API server and we check the same.
+
+Every string and list has a limit. The API server needs that to bound the cost of CEL rules, and
 reviewers need it to read an object on one screen.
 """
 
