@@ -127,9 +127,9 @@ class LocalBackend:
         # It ends by itself where it misses the API server while it starts.
         self.plane.start("kube-controller-manager")
         if self._operator_ran:
-            self._revive_operator()
+            self.revive_operator()
 
-    def _revive_operator(self) -> None:
+    def revive_operator(self) -> None:
         """As a kubelet would: it ends where it could not renew its Lease for ten seconds, as all
         that elect a leader do.
         """
@@ -237,6 +237,9 @@ class LocalBackend:
         jailed = {"always": True, "never": False}.get(
             values.get("policyJail", "profile"), values.get("profile") == "hardened"
         )
+        history = values.get("history", {})
+        env["COUNTERSIGN_HISTORY"] = str(history.get("enabled", True)).lower()
+        env["COUNTERSIGN_HISTORY_SECRETS"] = str(history.get("secrets", True)).lower()
         env["COUNTERSIGN_POLICY_JAIL"] = "true" if jailed else "false"
         return env
 

@@ -4,6 +4,7 @@ it.
 
 import contextlib
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -384,6 +385,22 @@ class Running:
         if isinstance(self._backend, LocalBackend):
             return self._backend
         raise HarnessError(f"{what} needs a process of the local cluster: CLUSTER=local")
+
+    @contextlib.contextmanager
+    def operator_paused(self) -> Iterator[None]:
+        """After eight seconds it may have lost its Lease, and ends: see `revive_operator`."""
+        self._local("pausing the operator")
+        operator = processes.read(self.paths.run / "operator")
+        assert operator is not None, "no operator runs"
+        os.kill(operator.pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(operator.pid, signal.SIGCONT)
+
+    def revive_operator(self) -> None:
+        """Starts it again if it has lost its Lease, as a kubelet would."""
+        self._local("reviving the operator").revive_operator()
 
     def api_proxy(self) -> ApiProxy:
         """A proxy before the API server that can be frozen; a context manager."""

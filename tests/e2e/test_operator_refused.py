@@ -2,9 +2,7 @@
 configuration away: what is guarded stays guarded.
 """
 
-import os
-import signal
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -22,10 +20,9 @@ REFUSED = {
 }
 
 
-@pytest.fixture
-def silence(cluster):
-    """No Lease and no webhook configuration of the operator's is taken any more."""
-    cluster.wait_in_force()
+@contextmanager
+def silenced(cluster):
+    """The API server refuses the operator's Lease and webhook configuration."""
     name = unique("silence")
     rules = [
         {
@@ -67,31 +64,30 @@ def stand_ins(cluster):
 
 
 @pytest.mark.local_only(reason="the operator's process is stopped for a moment")
-def test_agents_are_held_until_the_policy_is_gone(cluster, silence):
-    precious, operator = (
-        cluster.namespace("precious"),
-        int((cluster.paths.run / "operator").read_text().split()[0]),
-    )
-    os.kill(operator, signal.SIGSTOP)  # so that the guards go at the first try
-    try:
-        for name in ("countersign-guards", "countersign-guards-2"):
-            cluster.api.delete(f"{BINDINGS}/{name}")
-        waiting.until(
-            lambda: cluster.api.request("DELETE", CONFIGURATION).ok,
-            "the webhook configuration was to go",
+def test_agents_are_held_until_the_policy_is_gone(cluster):
+    cluster.wait_in_force()
+    precious = cluster.namespace("precious")
+    with ExitStack() as afterwards:
+        afterwards.callback(cluster.revive_operator)
+        # The pause comes first. Otherwise any refused write brings the stand-ins too early.
+        with cluster.operator_paused():
+            for name in ("countersign-guards", "countersign-guards-2"):
+                cluster.api.delete(f"{BINDINGS}/{name}")
+            silence = afterwards.enter_context(silenced(cluster))
+            waiting.until(
+                lambda: cluster.api.request("DELETE", CONFIGURATION).ok,
+                "the webhook configuration was to go",
+            )
+            waiting.allowed(
+                lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
+            )
+        waiting.refused(
+            lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
         )
-        waiting.until(
-            lambda: cluster.delete_namespace("kiro", precious, dry_run=True).ok,
-            "nothing was to hold the agent",
-        )
-    finally:
-        os.kill(operator, signal.SIGCONT)
-    waiting.refused(
-        lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
-    )
-    assert "countersign-stand-in-agents-0" in cluster.delete_namespace("kiro", precious).message
-    assert not cluster.api.request("GET", CONFIGURATION).ok
-    assert silence in cluster.log("operator")
+        refused = cluster.delete_namespace("kiro", precious)
+        assert "countersign-stand-in-agents-0" in refused.message
+        assert not cluster.api.request("GET", CONFIGURATION).ok
+        assert silence in cluster.log("operator")
 
 
 def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(cluster):
