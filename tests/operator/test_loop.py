@@ -108,18 +108,7 @@ async def test_nothing_is_done_from_a_view_that_cannot_be_trusted(rounds, caplog
 
 async def test_failures_slow_it_down_and_one_success_ends_that(rounds):
     rounds.requests.error = ApiError(500, "no")
-    assert [await rounds.round() for _ in range(10)] == [
-        0.2,
-        0.4,
-        0.8,
-        1.6,
-        3.2,
-        6.4,
-        12.8,
-        25.6,
-        30,
-        30,
-    ]
+    assert [await rounds.round() for _ in range(7)] == [0.2, 0.4, 0.8, 1.6, 3.2, PERIOD, PERIOD]
     rounds.requests.error = None
     assert await rounds.round() == PERIOD
     rounds.requests.error = ApiError(500, "no")

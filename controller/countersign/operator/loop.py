@@ -29,8 +29,6 @@ SETTLE: Final = 0.05  # seconds to wait for further events before a round
 
 _SHORTEST_PAUSE: Final = 0.1
 
-_LONGEST_PAUSE: Final = 30.0  # seconds after many failures; an event ends the pause
-
 _log = logging.getLogger(__name__)
 
 Step = Callable[[], Awaitable[datetime | None]]
@@ -106,8 +104,9 @@ class Upkeep:
         now = self._clock.now()
         self._meter.reconciled(self._name, done=not errors, timestamp=now.timestamp())
         if errors:
+            # Never longer than after a success: what a failed round left undone may be a guard.
             self._failures += 1
-            return float(min(_LONGEST_PAUSE, _SHORTEST_PAUSE * 2 ** min(self._failures, 10)))
+            return float(min(PERIOD, _SHORTEST_PAUSE * 2 ** min(self._failures, 10)))
         self._failures = 0
         self.done_once = True
         # The clock may have been corrected in this round.
