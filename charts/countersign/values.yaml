@@ -39,7 +39,7 @@ history:
   enabled: true
   # The most room that it takes in etcd, in MiB.
   sizeMiB: 128
-  # Also keeps the contents of Secrets, in Secrets. Without them, a deleted Secret is lost for good.
+  # Also keeps the contents of Secrets, in Secrets. Without them, agents need a signature to delete or empty others' Secrets.
   secrets: true
 
 # Denies agents what admission never sees, such as impersonation. You must be able to configure the API server (docs/authorizer.md).

@@ -714,6 +714,13 @@ rules:
   resources: [clusterrolebindings]
   resourceNames: [countersign-history, countersign-operator]
   verbs: [get]
+# To see which steps would give an agent more rights.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings, clusterroles, rolebindings, roles]
+  verbs: [list]
+- apiGroups: [kube-countersign.dev]
+  resources: [agentidentities, protectedenvironments]
+  verbs: [list]
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [get, list]

@@ -1,12 +1,15 @@
 """What an agent does can be undone, and what people sign away comes back whole."""
 
 import json
+import re
 
+import httpx
 import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, definition, manifest, pod, unique
+from tests.controlplane.objects import DEFAULT, definition, deployment, manifest, pod, unique
+from tests.controlplane.sentinel import settle
 from tests.demo.person import Person
 from tests.e2e import shop
 
@@ -276,3 +279,62 @@ def test_a_signed_deletion_waits_for_the_webhook_and_helm_goes_on_after_the_undo
     )
     ok(alice, f"kubectl countersign undo {name}/web --yes")
     release("upgrade", "c")
+
+
+@pytest.mark.local_only(reason="posts to the webhook's own port")
+def test_an_undo_asks_before_it_writes_what_an_agent_has_made_up(cluster, alice, tmp_path):
+    """People on call see the same, and with their rights."""
+    name = cluster.namespace("tools")
+    account = cluster.new_service_account(unique("strong"), "cluster-admin", namespace=name)
+    planted = deployment("web")
+    planted["metadata"] |= {"namespace": name, "uid": "made-up"}
+    planted["spec"]["template"]["spec"]["serviceAccount"] = account
+    request = {
+        "uid": "1",
+        "operation": "DELETE",
+        "namespace": name,
+        "name": "web",
+        "resource": {"group": "apps", "version": "v1", "resource": "deployments"},
+        "userInfo": {"username": "kiro"},
+        "oldObject": planted,
+    }
+    review = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request}
+    configuration = cluster.api_as("kiro").get(path("validatingwebhookconfigurations", STORE))
+    url = configuration["webhooks"][0]["clientConfig"]["url"]
+    httpx.post(url, json=review, verify=False, trust_env=False).raise_for_status()
+    dan = cluster.new_human(unique("dan"), role="countersign-undo")
+    for person in (alice, Person.at(cluster.paths, dan, tmp_path / "dan")):
+        ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes")
+        assert (ran.code, f"{name}/web (the rule Workload)" in ran.text) == (1, True), ran.text
+    assert not cluster.api.exists(path("deployments", "web", namespace=name))
+    ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes --privileged")
+    made = cluster.api.get(path("deployments", "web", namespace=name))
+    assert made["spec"]["template"]["spec"]["serviceAccountName"] == account
+    cluster.api.delete(path("clusterrolebindings", f"harness:{name}:{account}:cluster-admin"))
+
+
+@pytest.mark.nightly(reason="installs with other values")
+def test_without_their_contents_others_secrets_wait_for_a_signature(cluster, tmp_path):
+    name, kiro = cluster.namespace("shop"), Person.at(cluster.paths, "kiro", tmp_path / "kiro")
+    bob = Person.at(cluster.paths, "bob", tmp_path / "bob")
+    first, second = (path("secrets", each, namespace=name) for each in ("first", "second"))
+    for each in ("first", "second"):
+        body = manifest("Secret", each, stringData={"key": "the only copy"})
+        cluster.api.create(path("secrets", namespace=name), body)
+    cluster.reconfigure(history={"secrets": False})
+    try:
+        waiting.refused(lambda: cluster.delete("kiro", first, dry_run=True), "the deletion")
+        settle(cluster.api, mutating=True)
+        ok(kiro, f"kubectl -n {name} create secret generic own --from-literal=a=b")
+        request, other = (cluster.delete("kiro", each).held() for each in (first, second))
+        emptied = kiro.run(f"""kubectl -n {name} patch secret first -p '{{"data":null}}'""")
+        assert request in emptied.text
+        ok(kiro, f"kubectl -n {name} delete secret own")
+        shown = ok(bob, f"kubectl countersign show {request}")
+        assert f"Delete or empty Secret {name}/first" in shown
+        assert re.search("Lost for good +the values of this Secret", shown), shown
+        cluster.approve(request)
+        cluster.delete("kiro", first).passed()
+        assert cluster.delete("kiro", second).held() == other
+    finally:
+        cluster.reset_values()

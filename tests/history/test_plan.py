@@ -9,7 +9,6 @@ from countersign.cli.changes import show_changes
 from countersign.cli.kept_changes import Choice, add_choice
 from countersign.history.entry import Entry, Place
 from countersign.history.fields import changed
-from countersign.history.manifests import is_privileged
 from countersign.history.plan import Action, Change, step_for
 from countersign.kube.errors import CountersignError
 from countersign.workstation.terminal import Terminal
@@ -126,16 +125,6 @@ def test_since_takes_times_with_any_offset():
         parser.parse_args(["--since", "yesterday"])
     with pytest.raises(argparse.ArgumentError, match="give one name"):
         parser.parse_args(["-n", "shop,mail"])
-
-
-def test_what_gives_power_is_told_apart():
-    workload = Place("apps", "v1", "deployments", "shop", "web")
-    assert not is_privileged(workload, {"spec": {"template": {"spec": {"hostPID": False}}}})
-    assert is_privileged(workload, {"spec": {"template": {"spec": {"hostPID": True}}}})
-    assert is_privileged(workload._replace(namespace="kube-system"), {})
-    assert is_privileged(
-        Place("rbac.authorization.k8s.io", "v1", "clusterrolebindings", "", "x"), {}
-    )
 
 
 def test_what_went_with_an_owner_that_the_agent_gave_it_comes_back(kept):

@@ -30,7 +30,8 @@ class Built(tuple):  # noqa: SLOT001  # it has attributes
             "1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run
         )
         outside = _Outside(self, ask)
-        found = at_once(Door(outside, outside, outside).judge(request, timeout=60))
+        door = Door(outside, outside, outside, unkept=self.site.unkept_secrets)
+        found = at_once(door.judge(request, timeout=60))
         return (
             found.message
             if isinstance(found, Answer)
@@ -41,6 +42,7 @@ class Built(tuple):  # noqa: SLOT001  # it has attributes
 def guards(site, identities, environments, reviewers=(), strength=AT_LEAST):
     built = Built(compiling.guards(site, identities, environments, reviewers, strength))
     built.settings, built.strength = (*identities, *environments), strength
+    built.site = site
     return built
 
 

@@ -27,7 +27,7 @@ from countersign.cli.undo_claims import needed_first
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
 from countersign.history.entry import DELETE
 from countersign.history.kinds import CLAIMS
-from countersign.history.manifests import grants, is_privileged
+from countersign.history.manifests import grants
 from countersign.history.plan import WRITING, Action, Change, Step
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import items, text
@@ -77,7 +77,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         (["--replace"], "the same, and put aside the new objects that have the names of old ones"),
         (
             ["--privileged"],
-            "also write, without asking, what gives power over the cluster or a node",
+            "also write, without asking, what agents may not write themselves",
         ),
     ):
         parser.add_argument(*flags, action="store_true", help=does)
@@ -186,7 +186,10 @@ def undo(
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say("There is nothing that this command can take back.")
         return int(any(each.action is Action.CANNOT for each in steps))
-    _ask(terminal, "Bring it back?" if record else "Take it back?", steps, wishes)
+    if not wishes.yes:
+        agree(terminal, "Bring it back?" if record else "Take it back?", "--yes")
+    if not wishes.privileged:
+        _ask_about_power(cluster, terminal, steps, signed)
     if not run.carry_out(steps, signed):  # 4
         terminal.say(
             yellow("Not all of it is back. Mend the causes, then run the same line again.")
@@ -284,22 +287,22 @@ def _show(terminal: Terminal, steps: Sequence[Step]) -> None:
         terminal.table(("STEP", "OBJECT", "NOTE"), rows)
 
 
-def _ask(terminal: Terminal, question: str, steps: Sequence[Step], wishes: Wishes) -> None:
+def _ask_about_power(
+    cluster: Cluster, terminal: Terminal, steps: Sequence[Step], signed: Sequence[Record]
+) -> None:
     """Raises CountersignError unless the person agrees."""
-    if not wishes.yes:
-        agree(terminal, question, "--yes")
-    powerful = [
-        each.place.words
-        for each in steps
-        if each.action in WRITING
-        and each.changes[-1].entry.username
-        and is_privileged(each.place, each.wanted)
+    # A record's own copies have no username: the operator wrote them.
+    shown = [each for each in steps if each.action in WRITING and each.changes[-1].entry.username]
+    if not shown:
+        return
+    from countersign.cli.undo_power import powerful  # noqa: PLC0415  # it takes long to load
+
+    away = [
+        each.called if each.is_namespace else f"{each.resource} {each.called}" for each in signed
     ]
-    # The webhook cannot always tell the API server from an agent that makes up a change
-    # (docs/undo.md, Limits).
-    if powerful and not wishes.privileged:
+    if found := list(powerful(cluster, shown, away)):
         terminal.say(
-            yellow(f"These give power over the cluster or a node: {', '.join(powerful)}."),
-            f" To read one: {program()} changes NAME",
+            yellow(f"Agents may not write these themselves: {', '.join(found)}."),
+            f" An agent can make up a change. To read one: {program()} changes NAME",
         )
         agree(terminal, "Do you know them as yours?", "--privileged")

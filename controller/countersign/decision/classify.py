@@ -123,9 +123,9 @@ class Entering:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """The use of a ServiceAccount that people can sign for (rules/acts.py).
+    """What a rule of the table lets people sign for, such as the use of a ServiceAccount.
 
-    The target's resource ends in `/exec`, `/token` or `/run`.
+    The target's resource ends in the deed, such as `/exec` (rules/acts.py).
     """
 
     target: Target

@@ -5,8 +5,8 @@ from typing import Final
 
 from countersign.history.entry import Place
 from countersign.history.fields import is_our_mark
-from countersign.history.kinds import RBAC, is_custom
-from countersign.kube.document import Json, JsonObject, canonical, items, mapping, strings, text
+from countersign.history.kinds import is_custom
+from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
 
 _SET_BY_CLUSTER: Final = (
     "kubernetes.io/metadata.name",
@@ -24,14 +24,6 @@ _SET_BY_CLUSTER: Final = (
     "service.k8s.alibaba/loadbalancer-id",
 )
 """Prefixes of labels and annotations."""
-_NEAR_THE_NODE: Final = (
-    '"privileged":true',
-    '"hostPath":',
-    '"hostPID":true',
-    '"hostIPC":true',
-    '"hostNetwork":true',
-    '"SYS_ADMIN"',
-)
 
 
 def manifest(place: Place, document: JsonObject) -> Json:
@@ -77,15 +69,3 @@ def grants(document: JsonObject) -> str:
     return (
         f"grants {text(document, 'roleRef', 'name')} to {subjects}" if "roleRef" in document else ""
     )
-
-
-def is_privileged(place: Place, document: JsonObject) -> bool:
-    """Whether the object gives power over the whole cluster, or over a node."""
-    if (place.group == RBAC and not place.namespace) or place.namespace == "kube-system":
-        return True
-    written = (
-        canonical(mapping(document, "spec"))
-        if place.namespace or place.kind == "persistentvolumes"
-        else ""
-    )
-    return any(words in written for words in _NEAR_THE_NODE)

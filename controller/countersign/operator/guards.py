@@ -88,6 +88,7 @@ class CompiledGuards:
         owners: tuple[str, ...] = (),
         profile: Profile = Profile.STANDARD,
         jail: bool = False,
+        unkept_secrets: bool = False,
         observed: Callable[[], Observed] = Observed,
     ) -> None:
         self._api = api
@@ -99,6 +100,7 @@ class CompiledGuards:
         self._owners = owners
         self._profile = profile
         self._jail = jail
+        self._unkept_secrets = unkept_secrets
         self._observed = observed
         self._last: tuple[object, tuple[Guard, ...], tuple[str, ...]] | None = None
         self.site: Site | None = None
@@ -138,6 +140,7 @@ class CompiledGuards:
             profile=self._profile,
             now=quarter(self._clock.now()) if self._profile is Profile.HARDENED else None,
             jail=self._jail,
+            unkept_secrets=self._unkept_secrets,
             observed=self._observed(),
             older_webhooks=older,
             sleeps=bool(text(system, "metadata", "labels", "gardener.cloud/purpose")),

@@ -78,7 +78,8 @@ def marked_kinds(site: Site, environments: Iterable[ProtectedEnvironment]) -> li
     """Kinds that are labelled with the agent that writes them."""
     listed = [kind for environment in environments for kind in environment.resources]
     owning = [*site.observed.kinds, *(kind for kind, _ in site.observed.objects)]
-    return [*RUNS, *_GRANTS_RIGHTS, *_HOLDS_DATA, *AUTOSCALERS, *owning, *listed]
+    noted = marks.noted_kinds(site) - NOTED
+    return [*RUNS, *_GRANTS_RIGHTS, *_HOLDS_DATA, *AUTOSCALERS, *owning, *listed, *noted]
 
 
 def label_policies(
@@ -94,7 +95,7 @@ def label_policies(
     variables = [
         *identities_of("agents", shards),
         variable("agent", "variables.agents.size() > 0"),
-        *marks.VARIABLES,
+        *marks.variables(site),
     ]
     made = _validating(site, agent, variables, known, kinds, environments)
     return (

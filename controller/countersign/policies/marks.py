@@ -22,7 +22,7 @@ from countersign.kube.terms import named
 from countersign.policies.data import OWNERS, is_new_owner
 from countersign.policies.matching import USERNAME, covers, creator, is_human
 from countersign.policies.objects import Site, refusal, resource_in, variable
-from countersign.resources.guarded_kinds import NOTED
+from countersign.resources.guarded_kinds import NOTED, SECRETS
 from countersign.resources.names import (
     ANNOTATION_CREATED_BY,
     GROUP,
@@ -31,7 +31,13 @@ from countersign.resources.names import (
     LABEL_PERSON,
     LABEL_PROTECTED,
 )
-from countersign.resources.types import Mode, Protect, ProtectedEnvironment, ProtectFrom
+from countersign.resources.types import (
+    GroupResource,
+    Mode,
+    Protect,
+    ProtectedEnvironment,
+    ProtectFrom,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,16 +83,23 @@ def _labelled(tree: str) -> str:
     return f"{tree} != null && {literals((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {tree}.metadata.?labels.orValue({{}}))"
 
 
-VARIABLES: Final = (
-    variable("isNamespace", IS_NAMESPACE),
-    variable("isNoted", resource_in(sorted({kind.resource for kind in NOTED}))),
-    variable("wasLabelled", _labelled("oldObject")),
-    variable("isLabelled", f"variables.wasLabelled || {_labelled('object')}"),
-    variable("asker", creator()),
-    variable("sent", CREATOR.now),
-    variable("noted", f'variables.isNamespace || variables.wasLabelled ? {CREATOR.before} : ""'),
-)
-"""For both policies. They need `agent`."""
+def noted_kinds(site: Site) -> frozenset[GroupResource]:
+    """Who made a Secret matters only if nobody can bring it back (rules/secrets.py)."""
+    return NOTED | {SECRETS} if site.unkept_secrets else NOTED
+
+
+def variables(site: Site) -> list[Json]:
+    """For both policies. They need `agent`."""
+    before = f'variables.isNamespace || variables.wasLabelled ? {CREATOR.before} : ""'
+    return [
+        variable("isNamespace", IS_NAMESPACE),
+        variable("isNoted", resource_in(sorted({kind.resource for kind in noted_kinds(site)}))),
+        variable("wasLabelled", _labelled("oldObject")),
+        variable("isLabelled", f"variables.wasLabelled || {_labelled('object')}"),
+        variable("asker", creator()),
+        variable("sent", CREATOR.now),
+        variable("noted", before),
+    ]
 
 
 def noting_people(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEnvironment]:
@@ -213,7 +226,7 @@ def no_owners(unless: str, opening: str = "") -> Json:
 def refusals(site: Site, *, owners_held: bool) -> list[Json]:
     """The validations, for everybody: agents can have other requesters write for them.
 
-    They need VARIABLES and `new_owners`.
+    They need `variables` and `new_owners`.
     """
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"

@@ -102,6 +102,8 @@ class Site:
     """Whether a webhook pod may answer that does not have the table of rules."""
     sleeps: bool = False
     """Whether Gardener runs the cluster, and may let it hibernate."""
+    unkept_secrets: bool = False
+    """Whether the history leaves the contents of Secrets out."""
 
     @property
     def operator(self) -> str:

@@ -282,6 +282,7 @@ def _guards(
         owners=settings.namespace_owners,
         profile=settings.profile,
         jail=settings.policy_jail,
+        unkept_secrets=not settings.history_secrets,
         observed=lambda: owners.observed,
         strength=strengths.now,
     )

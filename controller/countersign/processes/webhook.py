@@ -138,7 +138,12 @@ def build_webhook(settings: Settings) -> Webhook:
             replace(outside, history=history),
             judge,
             opening,
-            Door(outside.live, LiveStrengths(RightsBook(watches), ApiAccess(api)), clock),
+            Door(
+                outside.live,
+                LiveStrengths(RightsBook(watches), ApiAccess(api)),
+                clock,
+                unkept=not settings.history_secrets,
+            ),
         ),
         history=history,
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},

@@ -16,6 +16,7 @@ NAMESPACES: Final = GroupResource("", "namespaces")
 CLAIMS: Final = GroupResource("", "persistentvolumeclaims")
 DEFINITIONS: Final = GroupResource("apiextensions.k8s.io", "customresourcedefinitions")
 STATEFUL_SETS: Final = GroupResource("apps", "statefulsets")
+SECRETS: Final = GroupResource("", "secrets")
 SERVICES: Final = GroupResource("", "services")
 AUTOSCALERS: Final = (
     GroupResource("autoscaling", "horizontalpodautoscalers"),

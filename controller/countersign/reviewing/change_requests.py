@@ -28,6 +28,7 @@ alone.
 
 _VERBS: Final = {
     "UPDATE": "Change",
+    "erase": "Delete or empty",
     "exec": "Enter",
     "token": "Get a token of",
     "login": "Log in to a cloud as",

@@ -56,6 +56,9 @@ class Fate(NamedTuple):
 def fate_of(request: JsonObject, now: datetime) -> Fate | None:
     """None if the request deletes nothing, or has ended without a deletion."""
     said = text(request, "status", "kept")
+    if text(request, "spec", "target", "resource") == "secrets/erase":
+        is_over = outcome_of(request) in (Outcome.REJECTED, Outcome.EXPIRED)
+        return None if is_over else Fate(["the values of this Secret"])
     if not deletes(request) or (
         outcome_of(request) in (Outcome.REJECTED, Outcome.EXPIRED) and not said
     ):

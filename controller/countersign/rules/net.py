@@ -211,13 +211,13 @@ def _placed(
     statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in (*held, *listed)]
     labelled = set(kinds) - set(DATA)
 
-    def asks(rule: Rule) -> Iterator[tuple[str, _Ask]]:
+    def asks(rule: Rule, *, anywhere: bool) -> Iterator[tuple[str, _Ask]]:
         named = [GroupResource(rule.group, each) for each in rule.resources]
         for kind in kinds if rule is MARKED else statuses if rule is STATUSES else named:
-            name = _LABELLED if kind in labelled else _ANYWHERE
+            name = _LABELLED if kind in labelled and not anywhere else _ANYWHERE
             for operation in rule.operations:
                 yield (
-                    name if rule is MARKED else _ENTRIES.get(kind.resource, name),
+                    name if rule is MARKED or anywhere else _ENTRIES.get(kind.resource, name),
                     _Ask(kind.group, kind.resource, operation),
                 )
 
@@ -225,8 +225,10 @@ def _placed(
         name: [] for name in (_ANYWHERE, _LABELLED, _NEAR, _PODS)
     }
     has_cloud = bool(_trusted(environments))
-    for row in (row for row in RULES if has_cloud or not row.cloud):
-        found = [each for rule in row.on for each in asks(rule)]
+    for row in RULES:
+        if (row.cloud and not has_cloud) or (row.unkept and not site.unkept_secrets):
+            continue
+        found = [each for rule in row.on for each in asks(rule, anywhere=row.unkept)]
         for name in {name for name, _ in found}:
             placed[name].append((row, frozenset(ask for place, ask in found if place == name)))
     return placed
@@ -238,10 +240,11 @@ def _for_gardener(rows: _Rows) -> tuple[_Rows, _Rows]:
     Policies have the rest.
     """
     inside = NAMESPACE.equals(KUBE_SYSTEM)
-    refused = [
-        (replace(row, when=inside & row.when) if row.account else row, asks) for row, asks in rows
+    asked = [(row, asks) for row, asks in rows if row.account or row.unkept]
+    return asked, [
+        (replace(row, when=inside & row.when) if (row, asks) in asked else row, asks)
+        for row, asks in rows
     ]
-    return [(row, asks) for row, asks in rows if row.account], refused
 
 
 def _door(site: Site) -> Json:

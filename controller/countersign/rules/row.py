@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from countersign.decision.classify import Access
+from countersign.decision.coverage import listing
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
@@ -98,6 +99,19 @@ class Row:
 
     It then also applies to people who are held back.
     """
+
+    unkept: bool = False
+    """Whether it only applies while the history keeps no contents of Secrets."""
+
+    def finding(self, case: Case) -> Finding:
+        """What it has against a request that meets it."""
+        if self.judge is None:
+            return self.says
+        if self.account and not case.account:
+            return None
+        if self.cloud and not listing(case.request.namespace, case.snapshot, case.account):
+            return None
+        return self.judge(case)
 
     def meets(self, request: Request) -> bool:
         part = f"/{request.subresource}" if request.subresource else ""

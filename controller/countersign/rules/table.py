@@ -30,7 +30,7 @@ from countersign.policies.objects import Rule, rules_for
 from countersign.resources import pod_kinds
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import GroupResource, Target
-from countersign.rules import accounts, cloud, pods, rights
+from countersign.rules import accounts, cloud, pods, rights, secrets
 from countersign.rules.accounts import APPLY, KEEP_ACCOUNT, STRONGER
 from countersign.rules.row import Case, Finding, Row
 
@@ -305,8 +305,19 @@ def _for_the_cloud(name: str, judge: Callable[[Case], Finding]) -> Row:
     )
 
 
+UNKEPT_SECRET: Final = Row(
+    "UnkeptSecret",
+    [Rule("", ["secrets"], ("UPDATE", "DELETE"))],
+    f"Nobody can undo the end of this Secret's values, and nobody can sign for it now. {_ASK}",
+    secrets.ERASES,
+    secrets.erasing,
+    secrets.of_others,
+    unkept=True,
+)
+
 RULES: Final = (
     *_FOR_AGENTS,
+    UNKEPT_SECRET,
     # The requester would get a role in a cloud.
     _for_the_cloud("TokenSecret", cloud.lasting_token),
     _for_the_cloud("Token", cloud.token),

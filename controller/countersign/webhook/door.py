@@ -55,14 +55,18 @@ def refused_at_once(request: Request, snapshot: Snapshot) -> Answer | None:
 
 
 class Door:
-    def __init__(self, live: LiveLook, strengths: LiveStrengths, clock: Clock) -> None:
+    def __init__(
+        self, live: LiveLook, strengths: LiveStrengths, clock: Clock, *, unkept: bool = False
+    ) -> None:
+        """`unkept`: whether the history leaves the contents of Secrets out."""
+        self._rows = [row for row in RULES if unkept or not row.unkept]
         self._clock = clock
         self._live = live
         self._strengths = strengths
 
     async def judge(self, request: Request, *, timeout: float) -> Answer | Signable:
         """Judge after a live look (invariant 6). Raises UnableError."""
-        rows = [row for row in RULES if row.meets(request)]
+        rows = [row for row in self._rows if row.meets(request)]
         try:
             async with asyncio.timeout(timeout):
                 look = await self._live.look(
@@ -146,23 +150,19 @@ class Door:
     async def _finding(
         self, row: Row, request: Request, who: Agent, snapshot: Snapshot, timeout: float
     ) -> Finding:
-        if row.judge is None:
-            return row.says
         case = await self._case(row, request, who, snapshot, timeout)
         account = case.account
-        if row.account and not account:
-            return None
-        if row.cloud:
-            return row.judge(case) if listing(request.namespace, snapshot, account) else None
+        if row.judge is None or row.cloud or row.unkept or (row.account and not account):
+            return row.finding(case)  # these need nobody's rights
         case = replace(case, strength=await self._strengths.of(snapshot))
-        finding = row.judge(case)
+        finding = row.finding(case)
         if (
             isinstance(finding, str)
             or not account
             or agent_of(user_of(request.namespace, account), snapshot)
         ):
             return finding
-        return row.judge(
+        return row.finding(
             replace(
                 case,
                 strength=await self._strengths.checked(case.strength, request.namespace, account),

@@ -46,6 +46,7 @@ from countersign.resources.guarded_kinds import KINDS
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, API_VERSION
 from countersign.resources.outcomes import Outcome
 from countersign.resources.types import ChangeRequest, ProtectedEnvironment
+from countersign.rules.table import UNKEPT_SECRET
 from countersign.webhook.evaluate import Judge
 
 _log: Final = logging.getLogger(__name__)
@@ -101,7 +102,9 @@ class Recorder:
         """
         request = decode(body)
         try:
-            if refused := await self._road(request):
+            # People can sign for it, so the road must not stay closed to it.
+            has_own_rule = not self._contents and UNKEPT_SECRET.meets(request)
+            if not has_own_rule and (refused := await self._road(request)):
                 return Reply(HTTPStatus.OK, encode(request.uid, refused))
             if (
                 request.operation is Operation.UPDATE

@@ -24,7 +24,13 @@ from countersign.escalation.posture.rbac import ANY, Binding, PolicyRule, RoleRe
 from countersign.resources.data_owners import DATA_OWNERS
 from countersign.resources.guarded_kinds import DEFINITIONS, DELETIONS, NAMESPACES
 from countersign.resources.names import GROUP
-from countersign.resources.types import AgentIdentity, GroupResource, Subject, SubjectKind
+from countersign.resources.types import (
+    AgentIdentity,
+    GroupResource,
+    ProtectedEnvironment,
+    Subject,
+    SubjectKind,
+)
 
 KUBE_SYSTEM: Final = "kube-system"
 """The namespace of the built-in controllers' accounts."""
@@ -227,6 +233,18 @@ class _Search:
         namespace, name = account
         user = user_of(namespace, name)
         return isinstance(self.agents.identify(user), Agent)
+
+
+def strength_for(
+    roles: Mapping[RoleRef, Sequence[PolicyRule]],
+    bindings: Iterable[Binding],
+    identities: Iterable[AgentIdentity],
+    environments: Collection[ProtectedEnvironment],
+) -> Strength:
+    """With the kinds and the cloud accounts that the environments list."""
+    listed = [kind for each in environments for kind in each.resources]
+    cloud = {account.namespace for each in environments for account in each.signed_accounts}
+    return strength(roles, bindings, Directory(identities, ()), listed, cloud)
 
 
 def strength(

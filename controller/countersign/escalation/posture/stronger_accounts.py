@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from countersign.decision.identify import Directory
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import user_of
@@ -19,7 +18,7 @@ from countersign.escalation.posture.strength import (
     LEADING,
     USUAL,
     Strength,
-    strength,
+    strength_for,
 )
 from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
@@ -55,13 +54,7 @@ class Strengths:
             if self._rights.fault:
                 return UNREADABLE
             raise UnableError("Roles and bindings are still being listed.")
-        listed = [kind for environment in environments for kind in environment.resources]
-        cloud = {
-            account.namespace
-            for environment in environments
-            for account in environment.signed_accounts
-        }
-        found = await asyncio.to_thread(strength, *known, Directory(identities, ()), listed, cloud)
+        found = await asyncio.to_thread(strength_for, *known, identities, environments)
         self._last = (key, found)
         return found
 
