@@ -10,6 +10,8 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.policies.history import SignedAway, keeping_entries
+from countersign.policies.shards import deal
 from countersign.resources.types import (
     Meta,
     ProtectedEnvironment,
@@ -44,7 +46,7 @@ BY_LABEL = ProtectedEnvironment(
 def problematic(*environments):
     """The entries without a selector that Gardener would find fault with.
 
-    The page names those with one, and the history's.
+    The page names those with one.
     """
     return {
         hook["name"].partition(".")[0]
@@ -72,3 +74,15 @@ def test_the_table_of_rules_adds_no_entry_that_gardener_objects_to(environments)
 def test_what_the_page_warns_of():
     assert problematic(DEFAULT, BY_LABEL) == {"agents-0"}
     assert problematic(DEFAULT, GOLD) == {"agents-0", "people", "everyone"}
+
+
+@pytest.mark.parametrize(("sleeps", "failing"), [(True, []), (False, ["aside"])])
+def test_the_history_holds_up_no_write(sleeps, failing):
+    signed = SignedAway(frozenset({"shop"}), frozenset({"uid"}), frozenset({"default"}))
+    site, shards = replace(SITE, sleeps=sleeps), deal(IDENTITIES).shards
+    assert [
+        hook["name"].partition(".")[0]
+        for hook in keeping_entries(site, shards, ["apps"], signed, path="/", holds_people=False)
+        if hook["failurePolicy"] == "Fail"
+        and any(rule["operations"] != ["DELETE"] for rule in hook["rules"])
+    ] == failing

@@ -158,7 +158,8 @@ def keeping_entries(
     aside = {
         "objectSelector": _among(LABEL_ASIDE, ["true"]),
         "namespaceSelector": _among(_NAME, ["kube-system"], "NotIn"),
-        "failurePolicy": "Fail",
+        # Gardener lets no cluster sleep where a webhook could hold up the Services of `default`.
+        "failurePolicy": "Ignore" if site.sleeps else "Fail",
     }
     entries.append(
         _entry(
