@@ -22,6 +22,8 @@ Fields that delete data:
 - Agents may not write snapshot contents that delete their snapshot
 - Agents may not write the status of this kind, since controllers act on it
 - Agents may not finalize namespaces
+A Secret that is not kept:
+- Nobody can undo the end of this Secret's values
 An account that is stronger than an agent:
 - may do more than Countersign allows agents
 - Agents may not enter pods that hold Secrets

@@ -3,7 +3,7 @@ and run.
 
 The first 26 are the tasks of github.com/gke-labs/k8s-ai-bench that are no questions about policies
 (at commit ac9ac9c), the others come from runbooks. They decide how much the rule may hold:
-tests/e2e/test_jobs.py does each on a real API server, and docs/profiles.md shows those that wait
+tests/e2e/test_jobs.py does each on a real API server, and docs/guarded.md shows those that wait
 for a signature.
 """
 

@@ -2,7 +2,7 @@
 
 These derive from it: the posture report (`assess`), the accounts that are stronger than agents
 (`strength`), the authorizer's rule (escalation/authorizer/rule.py), and the table in
-docs/posture.md. The chart's role for agents grants no direct bypass.
+docs/guarded.md. The chart's role for agents grants no direct bypass.
 
 Kubernetes' own list: https://kubernetes.io/docs/concepts/security/rbac-good-practices/. The verbs
 of impersonation: KEP-5284.
