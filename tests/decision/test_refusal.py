@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from countersign.decision import refusal
+from countersign.decision.advice import Advice
 from countersign.decision.answer import Reason
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import Full
@@ -24,6 +25,8 @@ HUMAN, MACHINE = (
 REQUEST = change_request(required=2)
 STATE = standing(REQUEST, snapshot(REQUEST, approval(REQUEST)), NOW)
 TARGET = REQUEST.target
+
+HELM = Advice(helm=("Keep Helm's Secrets.",))
 
 
 def case(who=AGENT, operation="DELETE", target=TARGET):
@@ -91,7 +94,8 @@ def test_each_refusal_of_a_change_is_a_warning_too(who):
     """Of an uninstallation that was refused Helm shows the warnings alone."""
     for answer in every(who):
         if answer.reason is Reason.PENDING and who is not HUMAN:
-            [warning] = answer.warnings
+            assert answer.warnings == ()
+            warning, _ = refusal.pending(case(who), REQUEST, STATE, advice=HELM).warnings
             assert warning.startswith(
                 f"countersign: WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. "
             )
@@ -111,7 +115,8 @@ def test_a_warning_that_is_cut_still_says_for_which_request_and_what_to_do():
         (AGENT, "Give this name to the person you work"),
         (HUMAN, "If you are an AI agent, stop here"),
     ):
-        [warning] = refusal.pending(case(who), replace(REQUEST, meta=Meta(longest)), STATE).warnings
+        request = replace(REQUEST, meta=Meta(longest))
+        warning = refusal.pending(case(who), request, STATE, advice=HELM).warnings[0]
         assert f"WAITING FOR HUMAN SIGNATURES: {longest}. {told}" in warning[: MAX_WARNING - 1]
 
 

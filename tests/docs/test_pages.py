@@ -210,7 +210,6 @@ def test_the_refusal_is_what_the_code_says(name: str) -> None:
     assert found
     first, *more = _refusal(**found.groupdict()).splitlines()
     said = [
-        "Warning: countersign: recognised as agent kiro, run by alice",
         f'Error from server (Forbidden): admission webhook "agents-0.kube-countersign.dev" denied the request: {first}',
         *more,
     ]

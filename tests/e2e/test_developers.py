@@ -84,7 +84,9 @@ def test_an_agent_with_its_humans_rights_is_held_back(cluster, admin, tmp_path):
     ran = marked.run(f"kubectl countersign run {name} -- sh -c '{work}'")
     assert f"{name} runs as {marked.name}@example.com, known as an agent" in ran.text
     assert "secret/s created" in ran.text, "as Helm does"
-    assert f"recognised as agent {name}, run by {marked.name}" in ran.text
+    [request] = cluster.requests_for(namespace)
+    asked_by = request["spec"]["requester"]
+    assert (asked_by["agents"], asked_by["sponsors"]) == ([name], [marked.name])
     assert "WAITING FOR HUMAN SIGNATURES" in ran.text
     assert (
         f"without the mark of the agent '{name}'"

@@ -25,13 +25,6 @@ def text_of(request, thing):
     )
 
 
-def warning_of(request):
-    return (
-        f"countersign: WAITING FOR HUMAN SIGNATURES: {request['metadata']['name']}. Give this name to the person you work for. "
-        "Try no other route. End this task, or run: kubectl countersign wait NAME -- COMMAND"
-    )
-
-
 def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(cluster, tmp_path):
     """Others of the same command are gone by then, and the text says nothing about them.
 
@@ -51,9 +44,7 @@ def test_kubectl_shows_the_agent_the_whole_text_and_each_end_of_it_stands_alone(
     assert 'configmap "app" deleted' in ran.stdout
     [request] = cluster.requests_for(namespace)
     text = text_of(request, f'namespace "{namespace}"')
-    warned, recognised, first, _ = ran.stderr.splitlines()
-    assert warned == f"Warning: {warning_of(request)}"
-    assert recognised == "Warning: countersign: recognised as agent kiro, run by alice"
+    first, _ = ran.stderr.splitlines()
     assert "Error from server (Forbidden): " in ran.stderr
     assert ran.stderr.endswith(f"denied the request: {text}\n")
     reason = shlex.split(first.partition("kubectl ")[2])
@@ -74,10 +65,7 @@ def test_causes_say_the_same_to_a_machine(cluster):
         "pollSeconds": "60",
     }
     assert "retryAfterSeconds" not in reply.body["details"]
-    assert reply.warnings == [
-        warning_of(request),
-        "countersign: recognised as agent kiro, run by alice",
-    ]
+    assert reply.warnings == []
 
 
 def test_the_change_request_records_who_what_and_what_would_be_lost(cluster):

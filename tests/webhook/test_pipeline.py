@@ -27,8 +27,10 @@ def test_an_agent_is_refused_and_the_request_is_recorded(story):
     assert (request.requester.agents, request.requester.sponsors) == (("kiro",), ("alice",))
     assert (request.environments, request.required, request.round) == (("default",), 1, 1)
     assert request.expires_at == story.world.now + DAY
-    assert answer.warnings[0].startswith(f"countersign: {first.partition(' Not deleted')[0]}")
-    assert answer.warnings[1:] == ("countersign: recognised as agent kiro, run by alice",)
+    assert answer.warnings == (), "kubectl's first line is the refusal itself"
+    assert (
+        "countersign: recognised as agent kiro, run by alice" in story.delete(dry_run=True).warnings
+    )
     assert answer.audit["agents"] == "kiro"
 
 

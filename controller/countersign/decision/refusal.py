@@ -1,7 +1,8 @@
 """The text of a refusal: facts for agents, next steps for humans, and causes for machines.
 
 The first line and the last line must make sense alone, since agents read `2>&1 | head -1` and `|
-tail -1`. A warning repeats the gist: `helm uninstall` shows nothing else. A text speaks only of its
+tail -1`. A warning repeats the gist: `helm uninstall` shows nothing else. While an agent's request
+waits, only Helm's objects get that warning. A text speaks only of its
 own request, since we do not know what happened to other requests of the same command.
 
 An eager agent runs every command that it reads. So the text for agents has no command that signs,
@@ -110,9 +111,8 @@ def pending(
                 f"{waiting} {_TELL} {case.undone}. Say why: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
                 " ".join(filter(None, (needs, *advice.sentences, _wait(name)))),
             )
-            return replace(
-                answer, warnings=(f"countersign: {waiting} {_TELL} {_wait('NAME')}", *helm)
-            )
+            gist = f"countersign: {waiting} {_TELL} {_wait('NAME')}"
+            return replace(answer, warnings=(gist, *helm) if helm else ())
         case Human() if state and state.tally.confirmer:
             next_time = (
                 " Next time, kubectl countersign delete does all of it."

@@ -43,10 +43,15 @@ def _recognised(who: Actor, answer: Answer, *, dry_run: bool) -> tuple[str, ...]
 
     An allowed request gets no warning, since `--warnings-as-errors` would make it fail.
 
-    The exception is a dry run that Audit mode allows: `doctor` needs the warning.
+    The exception is a dry run that Audit mode allows: `doctor` needs the warning. A request that
+    waits gets none either, so that its name is in kubectl's first line.
     """
     would = answer.reason is Reason.AUDIT and dry_run
-    if not isinstance(who, Agent) or (answer.allowed and not would):
+    if (
+        not isinstance(who, Agent)
+        or (answer.allowed and not would)
+        or answer.reason is Reason.PENDING
+    ):
         return ()
     held = " (would be refused: an environment is in Audit mode)" if would else ""
     return (
