@@ -4,6 +4,7 @@ import asyncio
 import base64
 import json
 import os
+from dataclasses import replace
 from datetime import timedelta
 
 import httpx
@@ -12,6 +13,7 @@ from starlette.responses import Response
 
 from countersign.cli.doctor import _history
 from countersign.cli.kept_changes import Store
+from countersign.decision.answer import Reason
 from countersign.history.entry import Entry, Place, parse_entry
 from countersign.http.admission_review import ReviewRefused
 from countersign.kube.api import ApiError
@@ -211,7 +213,7 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
     def passes():
         return asyncio.run(
             kept.recorder.keep_signed(
-                world.deletion(KIRO_USER, "namespaces", "payments"), world.requests()[0], 0
+                world.deletion(KIRO_USER, "namespaces", "payments"), world.requests()[0]
             )
         )
 
@@ -254,3 +256,27 @@ def test_doctor_names_the_agents_that_can_read_it():
         for name, where in places.items()
     ]
     assert [bool(list(_history([each], STORE))) for each in agents] == [True, True, False]
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "reason"),
+    [(None, Reason.APPROVED), ("the key is revoked", Reason.PENDING)],
+)
+def test_a_deletion_that_waited_for_the_operator_gets_another_live_look(kept, meanwhile, reason):
+    story, name = kept.story, approved(kept.story)
+    story.main.review._outside = replace(story.main.outside, history=kept.recorder)
+    read, reads = kept.api.get, []
+
+    async def get(path, **options):
+        reads.append(path)
+        if len(reads) == 2:
+            story.world.update(
+                "changerequests", name, lambda each: each.update(status={"outcome": "Approved"})
+            )
+            if meanwhile:
+                story.world.delete("reviewers", "bob")
+        return await read(path, **options)
+
+    kept.api.get = get
+    assert story.delete().reason is reason
+    assert len(kept.changes()) == (meanwhile is None)

@@ -63,6 +63,8 @@ _log = logging.getLogger(__name__)
 
 _WRITE_SECONDS = 3.0
 
+_LAST_LOOK = 1.0  # seconds of a decision that remain after it has waited for the operator
+
 _ALTHOUGH_HELD = frozenset({Reason.OWN_WORK, Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
 """Why a change passes although an environment that enforces holds the requester back."""
 
@@ -178,32 +180,13 @@ class Review:
         look: Look | None = None
         if isinstance(judged.verdict, Permit) or self._may_be_signed(judged.verdict):  # 3
             judged, look = await self._look(request, judged, question(judged), deadline)
+            if await self._waited(request, judged, deadline):
+                # Meanwhile, somebody may have rejected it (invariant 6).
+                judged, look = await self._look(request, judged, question(judged), deadline)
         for _ in range(_ATTEMPTS):
             match judged.verdict:
-                case Permit() if look is not None:
-                    if judged.findings.errors:
-                        return with_context(
-                            request,
-                            judged.facts.snapshot,
-                            Withhold(Reason.INVALID),
-                            answer=refusal.invalid(judged.findings.errors),
-                        )
-                    if judged.verdict.reason in _ALTHOUGH_HELD and (
-                        dropping := await self._dropping(request, judged, deadline)
-                    ):
-                        return dropping
-                    if must_be_kept(judged) and (
-                        look.disks or not await self._is_in_history(request, judged, deadline)
-                    ):
-                        return _not_kept(request, judged, judged.verdict, look.disks)
-                    allowed = with_context(
-                        request, judged.facts.snapshot, judged.verdict, judged.findings.warnings
-                    )
-                    return (
-                        saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {})
-                        if allowed.reason is Reason.AUDIT
-                        else allowed
-                    )
+                case Permit() as permit if look is not None:
+                    return await self._permitted(request, judged, permit, look, deadline)
                 case Withhold() as verdict:
                     answer = await self._withheld(request, judged, verdict, deadline)  # 4
                     if isinstance(answer, Answer):
@@ -215,11 +198,36 @@ class Review:
                     raise UnableError("an allow without a live look")
         raise UnableError("other requests are changing the same change request at this moment.")
 
-    async def _is_in_history(self, request: Request, judged: Judged, deadline: float) -> bool:
-        history = self._outside.history
-        return history is None or await history.keep_signed(
-            request, judged.verdict.request, self._outside.left(deadline, LOOK_SECONDS)
+    async def _waited(self, request: Request, judged: Judged, deadline: float) -> bool:
+        """Give the operator the time that it needs after a signature. False if it needed none."""
+        history, left = self._outside.history, deadline - self._outside.clock.monotonic()
+        return (
+            history is not None
+            and must_be_kept(judged)
+            and await history.waited(request, judged.verdict.request, left - _LAST_LOOK)
         )
+
+    async def _permitted(
+        self, request: Request, judged: Judged, permit: Permit, look: Look, deadline: float
+    ) -> Answer:
+        """An allow, unless the object is invalid, or data would go that nobody keeps."""
+        snapshot, history = judged.facts.snapshot, self._outside.history
+        if errors := judged.findings.errors:
+            return with_context(
+                request, snapshot, Withhold(Reason.INVALID), answer=refusal.invalid(errors)
+            )
+        if permit.reason in _ALTHOUGH_HELD and (
+            dropping := await self._dropping(request, judged, deadline)
+        ):
+            return dropping
+        if must_be_kept(judged) and (
+            look.disks or (history and not await history.keep_signed(request, permit.request))
+        ):
+            return _not_kept(request, judged, permit, look.disks)
+        allowed = with_context(request, snapshot, permit, judged.findings.warnings)
+        if allowed.reason is Reason.AUDIT:
+            return saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {})
+        return allowed
 
     def _may_be_signed(self, verdict: Withhold) -> bool:
         return (

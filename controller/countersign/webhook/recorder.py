@@ -8,10 +8,11 @@ import base64
 import logging
 import secrets
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from http import HTTPStatus
-from typing import Final
+from typing import Final, TypeGuard
 
 from prometheus_client import CollectorRegistry, Counter
 
@@ -155,30 +156,36 @@ class Recorder:
             return False  # in doubt it is kept: `undo` sees whether the object is still there
         return isinstance(verdict, Withhold) or verdict.request is not None
 
-    async def keep_signed(
-        self, request: Request, signed: ChangeRequest | None, seconds: float
-    ) -> bool:
-        """Keep a deletion that /validate is about to allow.
+    async def waited(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
+        """Wait until `keep_signed` would work, for `seconds` at most. False if it would at once."""
+        if not _is_made(signed, request) or await self._follows(request, signed):
+            return False
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while not await self._follows(request, signed):  # noqa: ASYNC110  # another process writes it
+                    await asyncio.sleep(_PAUSE)
+        return True
+
+    async def keep_signed(self, request: Request, signed: ChangeRequest | None) -> bool:
+        """Keep a deletion that /validate is about to allow. Raises UnableError.
 
         False if the API servers would not show us yet what goes with it.
-
-        The operator says `Approved` only once they would, and this waits `seconds` for it. Raises
-        UnableError.
         """
-        if signed is None or request.dry_run or request.operation is not Operation.DELETE:
+        if not _is_made(signed, request):
+            return True
+        if follows := await self._follows(request, signed):
+            await self._keep(request, signed=True)
+        return follows
+
+    async def _follows(self, request: Request, signed: ChangeRequest) -> bool:
+        """The operator says `Approved` only once the API servers show us what goes."""
+        if not takes_others_along(request.kind):
             return True
         path = f"/apis/{API_VERSION}/changerequests/{signed.meta.name}"
         try:
-            async with asyncio.timeout(seconds):
-                while (  # noqa: ASYNC110  # another process writes it
-                    takes_others_along(request.kind)
-                    and text(await self._api.get(path), "status", "outcome") not in _READY
-                ):
-                    await asyncio.sleep(_PAUSE)
-        except (TimeoutError, ApiError):
+            return text(await self._api.get(path, timeout=_SECONDS), "status", "outcome") in _READY
+        except ApiError:
             return False
-        await self._keep(request, signed=True)
-        return True
 
     async def _keep(self, request: Request, *, signed: bool = False) -> str:
         """Returns why it is not kept, if the requester should hear of that. Raises UnableError."""
@@ -286,6 +293,10 @@ class Recorder:
             )
         self._counted.labels("false" if entry.lost else "true").inc()
         return None
+
+
+def _is_made(signed: ChangeRequest | None, request: Request) -> TypeGuard[ChangeRequest]:
+    return signed is not None and not request.dry_run and request.operation is Operation.DELETE
 
 
 def _owners(document: JsonObject | None) -> tuple[str, ...]:
