@@ -313,6 +313,14 @@ def test_any_changed_value_is_found(lines, data):
     assert faults(lines)
 
 
+@pytest.mark.parametrize("number", [0, 1])
+def test_any_renamed_member_is_found(number):
+    for name in json.loads(log(1)[number]):
+        lines = log(1)
+        lines[number] = lines[number].replace(f'"{name}":', f'"x{name}":', 1)
+        assert faults(lines), name
+
+
 @given(LOGS, st.data())
 def test_any_changed_character_is_found(lines, data):
     """Unless it changes nothing of what the JSON says."""

@@ -212,7 +212,11 @@ def _once(records: Iterable[Found]) -> list[Found]:
 
 
 def _is_record(value: Json) -> bool:
-    return ("seq" in value or "decision" in value) and ("time" in value or "hash" in value)
+    """No single change of a member's name makes a record look like something else."""
+    is_chained = "prev" in value and "hash" in value
+    return is_chained or (
+        ("seq" in value or "decision" in value) and ("time" in value or "hash" in value)
+    )
 
 
 def _timed(value: Json) -> Json:
