@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 from tests.controlplane import up
 from tests.controlplane.cluster import running_cluster
@@ -24,6 +24,7 @@ _RANDOM = os.environ.get("HYPOTHESIS") == "random"
 settings.register_profile(
     "countersign",
     deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
     print_blob=True,
     derandomize=not _RANDOM,
     max_examples=1000 if _RANDOM else 50,

@@ -3,6 +3,7 @@
 import os
 import signal
 import ssl
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -137,24 +138,38 @@ def test_objects_that_would_fill_the_memory_are_refused(shared):
     assert b"too many parts" in answer[1]
 
 
-def test_reviews_take_room_until_they_are_answered(monkeypatch):
+@pytest.fixture
+def arrived(monkeypatch):
+    """There is room for one large review. The event says that the server has read it."""
+    sizes, event, text_size = [], threading.Event(), posts.text_size
+
+    def counting(piece):
+        sizes.append(len(piece))
+        if sum(sizes) >= 900_000:
+            event.set()
+        return text_size(piece)
+
     monkeypatch.setattr(posts, "MAX_BODIES_BYTES", 2_000_000)
+    monkeypatch.setattr(posts, "text_size", counting)
+    return event
+
+
+def test_reviews_take_room_until_they_are_answered(arrived):
     with webhook(seconds=5) as started:
         first = started.raw()
         first.sendall(request(review("sleep-3", padding=900_000)))
-        while started.ask("POST", "/validate", review(padding=900_000))[0] != 429:
-            pass  # the first one is not all here yet
+        assert arrived.wait(10)
+        assert started.ask("POST", "/validate", review(padding=900_000))[0] == 429
         assert b"held: sleep-3" in one_answer(first)[1]
         assert started.answer("payments")["allowed"] is False
 
 
-def test_large_reviews_share_a_bounded_room(monkeypatch):
-    monkeypatch.setattr(posts, "MAX_BODIES_BYTES", 2_000_000)
+def test_large_reviews_share_a_bounded_room(arrived):
     with webhook(seconds=5) as started:
         first = started.raw()
         first.sendall(request(review(padding=900_000))[:-1])
-        while started.ask("POST", "/validate", review(padding=900_000))[0] != 429:
-            pass  # the first one is not all here yet
+        assert arrived.wait(10)
+        assert started.ask("POST", "/validate", review(padding=900_000))[0] == 429
         assert started.answer("payments")["allowed"] is False, "a small one needs no room"
         first.sendall(b"}")
         assert b"held: payments" in one_answer(first)[1]
