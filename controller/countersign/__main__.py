@@ -201,7 +201,7 @@ def _warn_of_lost_logins() -> None:
     with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # pathlib takes 10 ms to load
         written = {file.name: file.stat().st_mtime for file in files}
     if "login.sh" in written or written.get("kubeconfig", 0) > written.get("autorun.json", 0):
-        from countersign.workstation.autorun.coverage import warnings  # noqa: PLC0415  # as above
+        from countersign.workstation.autorun.tool_logins import warnings  # noqa: PLC0415  # as above
 
         for warning in warnings():
             print(f"Warning: {warning}", file=sys.stderr)

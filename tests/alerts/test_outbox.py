@@ -8,8 +8,8 @@ import pytest
 
 from countersign.alerts.address_book import Address
 from countersign.alerts.messages import News
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.outbox import GATHER, LONGEST_PAUSE, PACE, PERSIST, Outbox
-from countersign.operator.operator_metrics import UpkeepMetrics
 from tests.support.metrics import shown
 from tests.support.notifications import AtOnce, MemoryPost
 from tests.support.objects import NOW
@@ -20,7 +20,7 @@ SECOND = timedelta(seconds=1)
 
 class Office:
     def __init__(self):
-        self.post, self.metrics, self.now = MemoryPost(), UpkeepMetrics(version="0"), NOW
+        self.post, self.metrics, self.now = MemoryPost(), OperatorMetrics(version="0"), NOW
         self.outbox = Outbox(self.post, AtOnce(), self.metrics)
 
     def put(self, topic, *addresses):
@@ -115,7 +115,7 @@ def test_a_server_that_hangs_holds_up_neither_the_operator_nor_others():
             return super().send(url, news)
 
     with ThreadPoolExecutor(2) as threads:
-        outbox = Outbox(Slow(), threads, UpkeepMetrics(version="0"))
+        outbox = Outbox(Slow(), threads, OperatorMetrics(version="0"))
         outbox.put("request", News("", ""), [BOB, CAROL], NOW)
         outbox.flush(NOW + GATHER)  # returns while bob's server hangs, or this test would
         assert told.wait(10)

@@ -22,7 +22,7 @@ from countersign.kube.document import JsonObject
 from countersign.resources.schema import render_change_request
 from countersign.resources.types import Losses, Requester, Target
 from countersign.signatures.statement import names_of
-from countersign.webhook.change_requests import ApiRequests
+from countersign.webhook.api_requests import ApiRequests
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening

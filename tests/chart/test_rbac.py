@@ -16,10 +16,10 @@ from countersign.policies.objects import Site
 from countersign.policies.shards import MAX_SHARDS
 from countersign.resources.data_owners import DATA_OWNERS
 from countersign.resources.guarded_kinds import DELETIONS, GuardedKind
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     AgentIdentity,
     Meta,
+    Profile,
     ProtectedEnvironment,
     ProtectFrom,
     Reviewer,

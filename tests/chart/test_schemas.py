@@ -12,8 +12,7 @@ import yaml
 
 from countersign.operator.guards import guards
 from countersign.policies.objects import Site
-from countersign.resources.profile import Profile
-from countersign.resources.types import ProtectFrom
+from countersign.resources.types import Profile, ProtectFrom
 from tests.chart.make_schemas import custom
 from tests.chart.rendering import CHART, NAMED, OUT_OF_CLUSTER, Chart
 from tests.chart.schemas import FOLDER, VERSIONS, Json, faults

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from countersign.cli import kept
+from countersign.cli import kept_records as kept
 from countersign.cli import undo as command
-from countersign.cli.kept_changes import Choice
+from countersign.cli.history_store import Choice
 from countersign.cli.undo_run import Wishes
 from countersign.kube.document import Json, JsonObject, canonical, mapping, text
 from countersign.kube.times import render_time

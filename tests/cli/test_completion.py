@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from countersign.__main__ import complete
-from countersign.cli.kept import Record
+from countersign.cli.kept_records import Record
 from tests.support.fake_kubectl import install
 
 NAMES = ("delete-namespace-payments-3f9a1c2e", "delete-namespace-billing-7b01d4aa")
@@ -52,7 +52,7 @@ def test_names_of_what_can_come_back(monkeypatch, capsys):
             "",
         )
     ]
-    monkeypatch.setattr("countersign.cli.kept.records", lambda _: kept)
+    monkeypatch.setattr("countersign.cli.kept_records.records", lambda _: kept)
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", "undo", "pay"])
     complete()
     assert capsys.readouterr().out.splitlines() == ["payments", ":4"]

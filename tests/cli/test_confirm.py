@@ -3,8 +3,8 @@
 import pytest
 
 from countersign.cli import confirm as commands
-from countersign.cli.change_requests import NoKeyError
 from countersign.cli.confirm import confirm, delete, delete_command
+from countersign.cli.request_names import NoKeyError
 from countersign.resources.types import Requester
 from countersign.workstation.kubectl import KubectlError
 from tests.support.authenticator import SoftwareAuthenticator

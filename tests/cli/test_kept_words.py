@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.cli.kept import volumes_in_words
+from countersign.cli.kept_records import volumes_in_words
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from countersign.cli.kept import own_login
+from countersign.cli.kept_records import own_login
 from countersign.cli.undo import show_kept
 from countersign.kube.document import text
 from countersign.kube.errors import CountersignError

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.cli.change_requests import NoKeyError
+from countersign.cli.request_names import NoKeyError
 from countersign.cli.verdict import sign_all
 from countersign.kube.errors import CountersignError
 from countersign.resources.outcomes import ReviewerVerdict

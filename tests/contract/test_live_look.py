@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.cluster_state.views import Question
 from countersign.decision.quorum import MOST_APPROVALS
 from countersign.kube.client import MOST_OBJECTS, KubernetesApi, _error, _parse

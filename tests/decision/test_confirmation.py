@@ -11,7 +11,7 @@ from countersign.decision.answer import Reason
 from countersign.decision.classify import Deletion
 from countersign.decision.coverage import Hold
 from countersign.decision.decide import Facts, Permit, Withhold, decide
-from countersign.decision.page import Page
+from countersign.decision.page_keys import Page
 from countersign.decision.quorum import Phase, check, standing
 from countersign.decision.setting_validation import check_reviewer
 from countersign.decision.votes import ApprovalRefused, Fault

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.decision.page import Page
+from countersign.decision.page_keys import Page
 from countersign.decision.quorum import Phase, check, standing
 from countersign.decision.setting_validation import check_reviewer
 from countersign.decision.votes import ApprovalRefused, Fault

@@ -12,7 +12,7 @@ import certifi
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
-from countersign.operator.operator_metrics import UpkeepMetrics
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.processes.settings import read
 from countersign.processes.webhook import build_webhook
 
@@ -42,7 +42,7 @@ def silent_at_first() -> set[str]:
 
 
 def _shown() -> Iterator[tuple[str, Metric]]:
-    for collector in (*asyncio.run(_webhook()), *_collectors(UpkeepMetrics(version="0"))):
+    for collector in (*asyncio.run(_webhook()), *_collectors(OperatorMetrics(version="0"))):
         for family in collector.collect():
             name = f"{family.name}_total" if family.type == "counter" else family.name
             if name.startswith("countersign_"):

@@ -11,8 +11,7 @@ from hypothesis import strategies as st
 from countersign.escalation.posture.assess import Posture, PostureTerms, assess, bearers, questions
 from countersign.escalation.posture.bypasses import BYPASSES, Refused
 from countersign.escalation.posture.rbac import Binding, PolicyRule, Rbac, RbacRequest, RoleRef
-from countersign.resources.profile import Profile
-from countersign.resources.types import Subject, SubjectKind
+from countersign.resources.types import Profile, Subject, SubjectKind
 from tests.support.objects import KIRO, account, identity
 from tests.support.rights import rights, rule
 

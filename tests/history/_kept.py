@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from prometheus_client import CollectorRegistry
 
-from countersign.cli.kept_changes import Choice, Store, look
+from countersign.cli.history_store import Choice, Store, look
 from countersign.history.plan import plan
 from countersign.kube.document import canonical, parse
 from countersign.webhook.evaluate import Judge, Terms

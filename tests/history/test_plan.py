@@ -6,7 +6,7 @@ import io
 import pytest
 
 from countersign.cli.changes import show_changes
-from countersign.cli.kept_changes import Choice, add_choice
+from countersign.cli.history_store import Choice, add_choice
 from countersign.history.entry import Entry, Place
 from countersign.history.fields import changed
 from countersign.history.plan import Action, Change, step_for

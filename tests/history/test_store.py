@@ -12,7 +12,7 @@ import pytest
 from starlette.responses import Response
 
 from countersign.cli.doctor import _history
-from countersign.cli.kept_changes import Store
+from countersign.cli.history_store import Store
 from countersign.decision.answer import Reason
 from countersign.history.entry import Entry, Place, parse_entry
 from countersign.http.admission_review import ReviewRefused

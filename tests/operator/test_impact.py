@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.operator.impact import ApiImpact
 from countersign.resources.types import Target
 from tests.support.world import MemoryApi, World

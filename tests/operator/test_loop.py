@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 
 import pytest
 
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
 from countersign.operator.loop import PERIOD, Upkeep
-from countersign.operator.operator_metrics import UpkeepMetrics
 from tests.support.background import running
 from tests.support.metrics import shown
 from tests.support.world import HandClock, Memory
@@ -41,7 +41,7 @@ class Rounds(Upkeep):
     def __init__(self):
         self.clock, self.metrics, self.woken = (
             HandClock(),
-            UpkeepMetrics(version="0"),
+            OperatorMetrics(version="0"),
             asyncio.Event(),
         )
         self.memory = Memory(self.clock.world)

@@ -6,10 +6,10 @@ import pytest
 
 from countersign.alerts.messages import Condition, Notice, Report
 from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.status import StatusBoard
 from countersign.kube.api import ApiError
 from countersign.operator.definitions import PackagedDefinitions
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.crds import manifests
 from countersign.resources.types import Meta, Target
 from tests.support.metrics import shown
@@ -188,7 +188,7 @@ class TestNotices:
 
 
 def test_a_certificate_is_good_until_it_ends():
-    metrics = UpkeepMetrics(version="0")
+    metrics = OperatorMetrics(version="0")
     for ends, good in ((1.8e9, 1.0), (0, 0.0)):
         metrics.certificate(ends)
         assert shown(metrics)["countersign_certificate_good"] == good

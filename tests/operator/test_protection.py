@@ -261,7 +261,7 @@ class TestActing:
             meta=replace(view.environments["default"].meta, generation=7),
         )
 
-        async def keep(*_):
+        async def maintain(*_):
             cast("dict[str, Any]", view.environments).update(
                 {"default": changed, "late": environment("late")}
             )
@@ -270,7 +270,7 @@ class TestActing:
 
         story.environment("late")
         story.agent("newcomer")
-        monkeypatch.setattr(operator.kept, "keep", keep)
+        monkeypatch.setattr(operator.kept, "maintain", maintain)
         operator.look(operator.protection, view)
         told = {
             each["metadata"]["name"]
@@ -323,10 +323,10 @@ class TestActing:
         assert "status" in (story.world.get("reviewers", "bob") or {})
 
     def test_guards_that_cannot_be_written_are_told(self, story, operator, monkeypatch):
-        async def keep(*_):
+        async def maintain(*_):
             raise ApiError(403, "somebody's policy")
 
-        monkeypatch.setattr(operator.kept, "keep", keep)
+        monkeypatch.setattr(operator.kept, "maintain", maintain)
         with pytest.raises(ApiError, match="somebody's policy"):
             operator.look(operator.protection)
         in_force = (story.world.get("protectedenvironments", "default") or {})["status"][

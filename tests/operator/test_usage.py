@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.cluster_state.targets import target_path
 from countersign.kube.api import ApiError
 from countersign.operator.impact import ApiImpact

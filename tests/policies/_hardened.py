@@ -8,9 +8,9 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from countersign.policies.objects import Guard, Site
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     Meta,
+    Profile,
     ProtectedEnvironment,
     ProtectFrom,
     Subject,

@@ -11,11 +11,11 @@ from datetime import timedelta
 import pytest
 
 from countersign.policies.objects import quarter
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     GroupResource,
     Meta,
     Mode,
+    Profile,
     Protect,
     ProtectedEnvironment,
     ProtectFrom,

@@ -1,5 +1,5 @@
 """Volumes that Countersign keeps, and what its operator may write on those of others:
-policies/kept.py.
+policies/kept_volumes.py.
 """
 
 import pytest

@@ -7,8 +7,8 @@ from typing import cast
 import httpx
 import pytest
 
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.operator.lease import LeaseLost
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.processes import operator as module
 from countersign.processes.operator import Operator
 
@@ -57,7 +57,7 @@ class Process:
                 settings=SimpleNamespace(listen_host="127.0.0.1", listen_port=0),
                 lease=self.lease,
                 guards=SimpleNamespace(let_go=lambda: self.told.append("let go")),
-                metrics=UpkeepMetrics(version="1"),
+                metrics=OperatorMetrics(version="1"),
                 watches=Part(),
                 events=Part(),
                 owners=Part(),

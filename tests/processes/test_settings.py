@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from countersign.processes.settings import SettingsError, read
-from countersign.resources.profile import Profile
+from countersign.resources.types import Profile
 from tests.support.pems import Authority
 
 MINIMAL = {

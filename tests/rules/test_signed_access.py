@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.decision.answer import Reason
-from countersign.decision.needless import needless
+from countersign.decision.open_requests import why_not_needed
 from countersign.decision.request import Operation
 from countersign.resources.names import ALL_AGENTS, LABEL_ACCOUNTS
 from tests.support.objects import HOUR, MINUTE, user
@@ -225,7 +225,7 @@ def test_outside_of_all_environments_the_people_of_default_sign(story):
         "pods", "app", namespace="kube-system", spec={"serviceAccountName": "coredns"}
     )
     name = request_in(enter(story, namespace="kube-system"))
-    assert needless(story.world.requests()[0], story.world.snapshot()) == ""
+    assert why_not_needed(story.world.requests()[0], story.world.snapshot()) == ""
     story.sign(name)
     assert enter(story, namespace="kube-system").allowed
 

@@ -20,8 +20,8 @@ from countersign.alerts.messages import News
 from countersign.alerts.outbox import Outbox
 from countersign.kube.owner import ChartRole
 from countersign.operator.address_changes import AddressChanges
-from countersign.operator.signatures_told import SignaturesTold
-from countersign.operator.telling import PeopleTold
+from countersign.operator.request_messages import PeopleTold
+from countersign.operator.signature_messages import SignaturesTold
 from tests.support.operator import ROLE, Operator
 from tests.support.world import World
 

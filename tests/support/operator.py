@@ -13,8 +13,9 @@ from typing import Any
 
 from countersign.alerts.messages import News
 from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.status import StatusBoard
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import PostureTerms
@@ -27,10 +28,9 @@ from countersign.operator.drift import Drift
 from countersign.operator.glass import GlassWatch
 from countersign.operator.history_room import Room
 from countersign.operator.impact import ApiImpact
-from countersign.operator.keeping import History, KeptDeletions
+from countersign.operator.kept_deletions import History, KeptDeletions
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lifecycle import Cleanup, Lifecycle
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.operator.outage import Outage
 from countersign.operator.protection import Protection
 from countersign.resources.guarded_kinds import SETTINGS
@@ -98,7 +98,7 @@ class Kept:
             raise ApiError(500, "no certificate")
         return self.bundle
 
-    async def keep(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
+    async def maintain(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
         if len(rest) == 1:
             if self.broken == "files":
                 raise ApiError(500, "no files")
@@ -114,7 +114,7 @@ class Operator:
     def __init__(self, world: World, *, lockdown: bool = False) -> None:
         self.world, self.api, self.clock = world, MemoryApi(world=world), HandClock(world)
         self.metrics, self.log = (
-            UpkeepMetrics(version="0"),
+            OperatorMetrics(version="0"),
             MemoryDecisionLog(replica="operator", clock=self.clock),
         )
         self.statuses, self.notices, self.kept = (

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.decision.answer import Answer
 from countersign.decision.limits import Bounds
 from countersign.decision.request import Operation, Request, UserInfo
@@ -26,7 +26,7 @@ from countersign.escalation.posture.rbac_objects import (
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.kube.errors import UnableError
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
-from countersign.webhook.change_requests import ApiRequests
+from countersign.webhook.api_requests import ApiRequests
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening

@@ -61,7 +61,7 @@ class Rotation:
         )
 
     def certificate(self, ends: float) -> None:
-        """The `CertificateMeter`."""
+        """As `OperatorMetrics.certificate`."""
         self.ends = ends
 
     async def round(self) -> None:

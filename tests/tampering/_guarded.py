@@ -9,9 +9,8 @@ from countersign.escalation.posture.strength import AT_LEAST, Strength
 from countersign.kube.document import JsonObject
 from countersign.operator.guards import CompiledGuards
 from countersign.resources.data_owners import Observed
-from countersign.resources.profile import Profile
-from countersign.resources.types import Reviewer
-from countersign.tampering.keeper import GuardKeeper
+from countersign.resources.types import Profile, Reviewer
+from countersign.tampering.guard_writer import GuardWriter
 from countersign.tampering.repairs import Repair
 from tests.support.objects import environment, identity
 from tests.support.operator import ROLE, HandWatches
@@ -54,9 +53,9 @@ class Cluster:
         self.pause, self.woken, self.watches = pause, 0, HandWatches()
         self.observed = Observed()
         self.reviewers: list[Reviewer] = []
-        self.keeper = self.new_keeper()
+        self.compiled = self.new_compiled()
 
-    def new_keeper(
+    def new_compiled(
         self, profile: Profile = Profile.STANDARD, owners: tuple[str, ...] = ()
     ) -> CompiledGuards:
         def told(repair: Repair) -> None:
@@ -64,7 +63,7 @@ class Cluster:
             self.told.append((repair.name, repair.what.value))
 
         self.watches = HandWatches()  # of a process before nobody hears
-        self.writer = GuardKeeper(
+        self.writer = GuardWriter(
             self.api, self.clock, self.watches, told=told, wake=self._wake, pause=self.pause
         )
         return CompiledGuards(
@@ -85,8 +84,10 @@ class Cluster:
     async def _strength(self, *_: object) -> Strength:
         return AT_LEAST
 
-    async def keep(self, *names: str, bundle: bytes = b"PEM", **options: Any) -> tuple[str, ...]:
-        return await self.keeper.keep(
+    async def maintain(
+        self, *names: str, bundle: bytes = b"PEM", **options: Any
+    ) -> tuple[str, ...]:
+        return await self.compiled.maintain(
             [identity(name) for name in names or ("kiro",)],
             [environment(**options)],
             self.reviewers,

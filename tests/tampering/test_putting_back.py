@@ -7,7 +7,7 @@ import pytest
 
 from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
-from countersign.tampering.keeper import form
+from countersign.tampering.guard_writer import form
 from tests.support.world import MemoryApi
 from tests.tampering._guarded import CONFIGURATION, POLICIES, Cluster, defaulted, emptied
 
@@ -78,7 +78,7 @@ class TestPuttingBack:
 
     async def test_an_event_that_is_older_than_our_own_write(self, world):
         old = copy.deepcopy(world.api.objects[CONFIGURATION])
-        await world.keep(bundle=b"ANOTHER")
+        await world.maintain(bundle=b"ANOTHER")
         await world.hear("MODIFIED", CONFIGURATION, old)
         assert "QU5PVEhFUg==" in str(world.api.objects[CONFIGURATION])
 
@@ -97,7 +97,7 @@ class TestPuttingBack:
         await world.event(CONFIGURATION)
         assert world.woken == 1
         world.api.failing.clear()
-        await world.keep()
+        await world.maintain()
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
     async def test_told_is_what_differs_and_who_wrote_it(self, world):
@@ -132,8 +132,8 @@ class TestPuttingBack:
             ]
 
         world.tamper(CONFIGURATION, weaken)
-        world.keeper = world.new_keeper()
-        await world.keep()
+        world.compiled = world.new_compiled()
+        await world.maintain()
         assert [(repair.name, repair.what, repair.by) for repair in world.repairs] == [
             ("countersign", "changed", "kubectl-patch")
         ]
@@ -141,8 +141,8 @@ class TestPuttingBack:
     async def test_what_an_operator_before_this_one_wrote_is_no_tampering(self, world):
         """An upgrade finds guards that differ, too; but nobody else has written them."""
         world.tamper(CONFIGURATION, emptied)
-        world.keeper = world.new_keeper()
-        await world.keep()
+        world.compiled = world.new_compiled()
+        await world.maintain()
         assert world.repairs == []
 
 
@@ -161,9 +161,9 @@ class TestRewriting:
             ApiError,
             match=r'changes ValidatingWebhookConfiguration countersign: remove that.*"Fail" -> "Ignore"',
         ):
-            await world.keep()
+            await world.maintain()
         world.api.policy = defaulted
-        await world.keep()
+        await world.maintain()
         open_ones = [
             hook["name"]
             for hook in world.api.objects[CONFIGURATION]["webhooks"]
@@ -192,7 +192,7 @@ class TestWatching:
             return answer
 
         monkeypatch.setattr(world.api, "create", create)
-        await world.keep()
+        await world.maintain()
         await asyncio.gather(*world.writer._tasks)
         assert world.api.objects[CONFIGURATION]["webhooks"]
         assert world.told == [("countersign", "changed")]
@@ -208,7 +208,7 @@ class TestWatching:
             return await MemoryApi.patch(world.api, path, body, **options)
 
         monkeypatch.setattr(world.api, "patch", patch)
-        await world.keep(bundle=b"ANOTHER")
+        await world.maintain(bundle=b"ANOTHER")
         assert world.told == []
         for _ in range(2):
             await world.hear("MODIFIED", CONFIGURATION, found[0])
@@ -218,7 +218,7 @@ class TestWatching:
     async def test_guards_that_nobody_watches_are_written_and_told(self, world):
         world.watches.unheard = "validatingadmissionpolicies are not synced yet."
         with pytest.raises(UnableError, match="not synced"):
-            await world.keep("kiro", "another")
+            await world.maintain("kiro", "another")
         assert ("PATCH", CONFIGURATION) in world.api.writes()
 
     async def test_a_guard_of_another_release_that_may_not_be_deleted_keeps_nothing_back(
@@ -234,5 +234,5 @@ class TestWatching:
             403, "cannot delete"
         )
         for _ in range(2):
-            assert await world.keep() == ()
+            assert await world.maintain() == ()
         assert caplog.text.count("countersign-later is a guard from another release") == 1

@@ -1,5 +1,5 @@
 """The messages of the operator to people: conditions, status reports, Events and records; and the
-Protocols that write them.
+Protocol that sends news.
 """
 
 import logging
@@ -9,7 +9,6 @@ from typing import Any, Protocol
 
 from countersign.audit.record import DecisionLog
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject
 from countersign.kube.times import rfc3339
 from countersign.resources.names import GROUP, VERSION
 from countersign.resources.types import Meta, Target
@@ -67,19 +66,6 @@ class News:
     title: str
     text: str
     waits: bool = False
-
-
-class Statuses(Protocol):
-    def current(self, plural: str, name: str, uid: str) -> JsonObject:
-        """The status as last seen; empty if there is none."""
-
-    async def report(self, report: Report) -> bool:
-        """Write it if it changed. Raises ApiError."""
-
-
-class Notices(Protocol):
-    async def tell(self, notice: Notice) -> None:
-        """Best effort: a failure to write an Event is only logged."""
 
 
 class Post(Protocol):

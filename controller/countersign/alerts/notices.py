@@ -16,7 +16,7 @@ _LONGEST: Final = 1024  # of a message (Kubernetes: validation of core/v1 Event)
 
 
 class ApiNotices:
-    """The `Notices` port."""
+    """Best effort: a failure to write an Event is only logged."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api

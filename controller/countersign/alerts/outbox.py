@@ -9,10 +9,11 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Final, Protocol
+from typing import Final
 
 from countersign.alerts.address_book import Address
 from countersign.alerts.messages import News, Post
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.wording import together
 
 GATHER: Final = timedelta(seconds=10)
@@ -28,10 +29,6 @@ request waits by default.
 """
 
 _log = logging.getLogger(__name__)
-
-
-class Meter(Protocol):
-    def notified(self, *, sent: bool) -> None: ...
 
 
 @dataclass(eq=False, slots=True)
@@ -68,7 +65,7 @@ class Outbox:
     So it never holds more than there are change requests.
     """
 
-    def __init__(self, post: Post, threads: Executor, meter: Meter) -> None:
+    def __init__(self, post: Post, threads: Executor, meter: OperatorMetrics) -> None:
         self._post = post
         self._threads = threads
         self._meter = meter

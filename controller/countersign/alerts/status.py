@@ -22,7 +22,7 @@ from countersign.resources.names import API_ROOT
 
 
 class StatusBoard:
-    """The `Statuses` port. It skips a report that changes nothing."""
+    """Skips a report that changes nothing."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api

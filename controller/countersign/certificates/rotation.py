@@ -14,23 +14,18 @@ An invalid certificate in the Secret changes nothing.
 
 import logging
 from datetime import timedelta
-from typing import Final, Protocol
+from typing import Final
 
 from cryptography import x509
 
 from countersign.alerts.messages import Condition
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.certificates.authority import OwnAuthority
 from countersign.certificates.serving import trusted
 from countersign.certificates.validity import SECRET, Pair, UnusableError, bundle, verified
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.owner import ChartRole
 from countersign.resources.types import ProtectedEnvironment
-
-
-class CertificateMeter(Protocol):
-    def certificate(self, ends: float) -> None:
-        """Seconds since 1970; 0 while there is no certificate that can be served."""
-
 
 FORMER: Final = timedelta(minutes=10)
 
@@ -52,7 +47,7 @@ class Rollover:
         clock: Clock,
         owner: ChartRole,
         maker: OwnAuthority | None,
-        meter: CertificateMeter,
+        meter: OperatorMetrics,
         *,
         namespace: str,
         name: str,

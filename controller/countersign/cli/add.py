@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from countersign.cli.add_agent import agent_command
 from countersign.cli.add_cloud_account import cloud_account_command
-from countersign.cli.change_requests import REVIEWERS
+from countersign.cli.request_names import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError

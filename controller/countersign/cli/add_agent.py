@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS
+from countersign.cli.request_names import REVIEWERS
 from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
 from countersign.workstation.additions import add_flags, existing, is_dry_run, submit

@@ -27,7 +27,6 @@ from countersign.workstation.agent_token import account_in, identity_of, not_you
 from countersign.workstation.arguments import command_parser, contexts_of, flags_of, kubectl_of
 from countersign.workstation.autorun import naming, tokens, wrapping
 from countersign.workstation.autorun.agents_files import kubeconfig_text, login_entry, managed_files
-from countersign.workstation.autorun.coverage import coverage
 from countersign.workstation.autorun.places import (
     EXPORTS,
     KUBECONFIG,
@@ -42,6 +41,7 @@ from countersign.workstation.autorun.places import (
 )
 from countersign.workstation.autorun.plan import Plan, Record, recorded
 from countersign.workstation.autorun.signs import ANY_TOOL, tool_in
+from countersign.workstation.autorun.tool_logins import coverage
 from countersign.workstation.autorun.tools import TOOLS, exports
 from countersign.workstation.child import ending_in_order
 from countersign.workstation.current_context import current_context

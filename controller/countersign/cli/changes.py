@@ -7,8 +7,8 @@ from datetime import datetime
 from difflib import unified_diff
 from typing import Final
 
-from countersign.cli.kept import own_login
-from countersign.cli.kept_changes import Choice, Store, add_choice, look
+from countersign.cli.history_store import Choice, Store, add_choice, look
+from countersign.cli.kept_records import own_login
 from countersign.history.entry import CREATE, DELETE, UPDATE
 from countersign.history.fields import APPLIED, in_words, side
 from countersign.history.manifests import manifest

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from urllib.parse import urlsplit
 
-from countersign.cli.change_requests import CHANGE_REQUESTS
+from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.wait import wait_command
 from countersign.kube.document import items, name_of, text
 from countersign.kube.errors import CountersignError

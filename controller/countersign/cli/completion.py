@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from countersign.cli.change_requests import STILL_COUNT
+from countersign.cli.request_names import STILL_COUNT
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import GROUP
 from countersign.workstation.arguments import command_parser, kubectl_of
@@ -52,7 +52,7 @@ def _names(words: Sequence[str]) -> list[str]:
     options, _ = parser.parse_known_args(words)
     try:
         if words[0] in _KEPT:
-            from countersign.cli.kept import records  # noqa: PLC0415  # only these two need it
+            from countersign.cli.kept_records import records  # noqa: PLC0415  # only these two need it
 
             return list(dict.fromkeys(record.called for record in records(kubectl_of(options))))
         listed = kubectl_of(options).text(*_NAMES[words[0]], "-o", "name")

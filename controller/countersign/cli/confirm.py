@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, each_by_itself, find
+from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, each_by_itself, find
 from countersign.cli.signing import check_own
 from countersign.cli.verdict import sign_all
 from countersign.kube.api import Clock

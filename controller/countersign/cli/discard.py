@@ -4,7 +4,8 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from countersign.cli.kept import (
+from countersign.cli.history_store import Choice, Store
+from countersign.cli.kept_records import (
     Record,
     ask,
     mark,
@@ -16,7 +17,6 @@ from countersign.cli.kept import (
     until,
     volume_lines,
 )
-from countersign.cli.kept_changes import Choice, Store
 from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT

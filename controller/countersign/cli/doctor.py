@@ -40,7 +40,7 @@ from countersign.kube.words import listed
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.workstation.accounts import absent_accounts, names_of
 from countersign.workstation.arguments import command_parser, kubectl_of
-from countersign.workstation.autorun.coverage import coverage
+from countersign.workstation.autorun.tool_logins import coverage
 from countersign.workstation.cloud_accounts import open_doors
 from countersign.workstation.kubectl import (
     Cluster,

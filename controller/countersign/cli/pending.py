@@ -9,7 +9,7 @@ from datetime import datetime
 from textwrap import shorten
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, REVIEWERS, approving
+from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, approving
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, name_of
 from countersign.resources.outcomes import Use

@@ -18,8 +18,8 @@ from countersign.escalation.posture.rbac_objects import parse_binding, parse_rol
 from countersign.kube.document import JsonObject, items, name_of, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.policies.emptying import NAME as HARDENED
-from countersign.resources.profile import Profile
 from countersign.resources.schema import parse_agent_identity
+from countersign.resources.types import Profile
 from countersign.reviewing.printable import printable
 from countersign.tampering.jail import NAME as JAIL
 from countersign.tampering.jail import is_jailed

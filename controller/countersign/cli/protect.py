@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS
+from countersign.cli.request_names import REVIEWERS
 from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed

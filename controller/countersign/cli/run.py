@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS
+from countersign.cli.request_names import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
@@ -30,7 +30,7 @@ from countersign.workstation.arguments import (
     divided,
     kubectl_of,
 )
-from countersign.workstation.autorun.coverage import overrules_run
+from countersign.workstation.autorun.tool_logins import overrules_run
 from countersign.workstation.impersonation import why_not_held
 from countersign.workstation.kubectl import Cluster, KubectlError, list_all, username_of
 from countersign.workstation.program_name import program

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, each_by_itself, find
+from countersign.cli.request_names import CHANGE_REQUESTS, each_by_itself, find
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, name_of, text
 from countersign.reviewing.facts import (

@@ -8,7 +8,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.cli.change_requests import CHANGE_REQUESTS, NoKeyError, approving, each_by_itself
+from countersign.cli.request_names import CHANGE_REQUESTS, NoKeyError, approving, each_by_itself
 from countersign.cli.show import describe, describe_all
 from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError

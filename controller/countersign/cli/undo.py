@@ -8,7 +8,8 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.kept import (
+from countersign.cli.history_store import Choice, Store, add_choice
+from countersign.cli.kept_records import (
     Record,
     deleted,
     has_released,
@@ -22,7 +23,6 @@ from countersign.cli.kept import (
     volumes_in_words,
     volumes_of,
 )
-from countersign.cli.kept_changes import Choice, Store, add_choice
 from countersign.cli.undo_claims import needed_first
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
 from countersign.history.entry import DELETE
@@ -99,8 +99,8 @@ def undo_command(arguments: Sequence[str]) -> int:
 def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
     """List the deletions that can be undone. Raises KubectlError."""
     kept, volumes = at_once(lambda: records(cluster), lambda: marked_volumes(cluster))
-    standing = still_there(cluster, kept)
-    kept = [each for each in kept if each.name not in standing]
+    unmade = still_there(cluster, kept)
+    kept = [each for each in kept if each.name not in unmade]
     newest_of = {each.called: each for each in reversed(kept)}
     rows = [
         (

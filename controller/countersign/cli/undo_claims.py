@@ -3,19 +3,27 @@
 import json
 from collections.abc import Mapping, Sequence
 
-from countersign.cli.kept import (
+from countersign.cli.history_store import look
+from countersign.cli.kept_records import (
     Record,
     has_released,
     mark,
     present,
     until,
 )
-from countersign.cli.kept_changes import look
 from countersign.cli.undo_objects import Restorer
 from countersign.history.entry import Place
 from countersign.history.kinds import CLAIMS, is_custom
-from countersign.history.plan import Action, Change, Step, uid_of
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.history.plan import Action, Change, Step
+from countersign.kube.document import (
+    JsonObject,
+    items,
+    mapping,
+    name_of,
+    namespace_of,
+    text,
+    uid_of,
+)
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import (
     ANNOTATION_DISCARD,
@@ -25,7 +33,6 @@ from countersign.resources.names import (
     LABEL_KEPT,
     OWN_WORK,
 )
-from countersign.reviewing.change_requests import name_of
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.terminal import Terminal
 
@@ -201,7 +208,7 @@ def uses(document: JsonObject, claim: str) -> bool:
     name.
     """
     namespace, _, name = claim.partition("/")
-    if namespace != text(document, "metadata", "namespace"):
+    if namespace != namespace_of(document):
         return False
     spec = mapping(document, "spec", "jobTemplate", "spec") or mapping(document, "spec")
     mounted = (

@@ -6,13 +6,14 @@ from functools import partial
 from itertools import groupby
 from typing import Final
 
-from countersign.cli.kept_changes import get
+from countersign.cli.history_store import get
 from countersign.history.entry import LABEL_ASIDE, Place
 from countersign.history.fields import is_our_mark
-from countersign.history.kinds import DEFINITIONS, RBAC, is_custom
+from countersign.history.kinds import DEFINITIONS, is_custom
 from countersign.history.manifests import manifest
-from countersign.history.plan import MANAGER, Action, Step, step_for, uid_of
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.history.plan import MANAGER, Action, Step, step_for
+from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
+from countersign.resources.names import RBAC
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.terminal import Terminal, red, yellow
 

@@ -9,18 +9,17 @@ from copy import deepcopy
 from functools import cached_property, partial
 from typing import Final
 
-from countersign.cli.kept_changes import everything
+from countersign.cli.history_store import everything
 from countersign.cluster_state.store import ClusterStore
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture import rbac_objects
 from countersign.escalation.posture.strength import KUBE_SYSTEM, Strength, strength_for
-from countersign.history.kinds import RBAC
 from countersign.history.manifests import manifest
 from countersign.history.plan import Action, Step
-from countersign.kube.document import JsonObject, text
-from countersign.resources.names import API_VERSION
+from countersign.kube.document import JsonObject, name_of, namespace_of
+from countersign.resources.names import API_VERSION, RBAC
 from countersign.rules.pods import POD
 from countersign.rules.row import Case, Row, variables
 from countersign.rules.table import RULES
@@ -112,7 +111,7 @@ class _Table:
     def _listed(self) -> Mapping[str, Mapping[tuple[str, str], JsonObject]] | None:
         def read(path: str) -> Mapping[tuple[str, str], JsonObject]:
             return {
-                (text(each, "metadata", "namespace"), text(each, "metadata", "name")): each
+                (namespace_of(each), name_of(each)): each
                 for each in everything(self._cluster, path)
             }
 

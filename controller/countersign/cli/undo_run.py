@@ -6,18 +6,18 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from countersign.cli.kept import Record, ask, is_ending, present, revoke, until
-from countersign.cli.kept_changes import everything, get, look
+from countersign.cli.history_store import everything, get, look
+from countersign.cli.kept_records import Record, ask, is_ending, present, revoke, until
 from countersign.cli.undo_claims import bring_claims, give, put_claims_aside, uses
 from countersign.cli.undo_objects import Restorer
 from countersign.history.entry import Place
 from countersign.history.kinds import CLAIMS
-from countersign.history.plan import WRITING, Action, Change, Step, plan, uid_of
-from countersign.kube.document import JsonObject, items, text
+from countersign.history.plan import WRITING, Action, Change, Step, plan
+from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.resources.names import ANNOTATION_CREATED_BY, OWN_WORK, PERSON
-from countersign.reviewing.change_requests import in_one_unit, name_of
+from countersign.reviewing.change_requests import in_one_unit
 from countersign.workstation.kubectl import Cluster
 from countersign.workstation.terminal import Terminal, yellow
 

@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.change_requests import REVIEWERS, NoKeyError, find
+from countersign.cli.request_names import REVIEWERS, NoKeyError, find
 from countersign.cli.signing import Signing, keys_for, listed
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, name_of, text

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS
+from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, name_of, text

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.change_requests import CHANGE_REQUESTS
+from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.kube.document import items, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import ANNOTATION_WITHDRAWN

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Final, TypeVar
 
-from countersign.decision.page import Page
+from countersign.decision.page_keys import Page
 from countersign.decision.queues import Queues
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, name_of

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from countersign.decision.identify import Actor, Human
-from countersign.decision.page import site_fault
+from countersign.decision.page_keys import site_fault
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import ApprovalRefused, Fault, Vote, check_request, prove, readable
 from countersign.resources.names import GROUP

@@ -11,10 +11,10 @@ from countersign.kube.errors import UnableError
 from countersign.resources.cloud import CloudAccount
 from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     Losses,
     Mode,
+    Profile,
     Protect,
     ProtectedEnvironment,
     ProtectFrom,

@@ -17,13 +17,13 @@ from countersign.decision.quorum import Phase, Standing, standing
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.guarded_kinds import fixed_losses
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     Change,
     ChangeRequest,
     Losses,
     Mode,
     Namespace,
+    Profile,
     ProtectedEnvironment,
     Target,
 )

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.decision.needless import needless
+from countersign.decision.open_requests import why_not_needed
 from countersign.decision.queues import EVERYBODY, of_identity, of_requester, queues_of
 from countersign.decision.quorum import Phase, standing
 from countersign.decision.snapshot import Snapshot
@@ -92,7 +92,9 @@ def reached(
             request
             for request in waiting
             if not (
-                request.target.uid in gone or _has_ended(request) or needless(request, snapshot)
+                request.target.uid in gone
+                or _has_ended(request)
+                or why_not_needed(request, snapshot)
             )
         ]
         for bound, counted in ((most, there), (most * _GONE, waiting)):

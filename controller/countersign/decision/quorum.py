@@ -16,7 +16,7 @@ from typing import Final
 from countersign.decision.confirmation import accepts, check_confirmer, confirmed, confirmer
 from countersign.decision.coverage import cloud_accounts
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.needless import environments_now
+from countersign.decision.open_requests import environments_now
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (

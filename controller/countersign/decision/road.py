@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.decision.identify import Agent
-from countersign.decision.needless import environments_now, needless
+from countersign.decision.open_requests import environments_now, why_not_needed
 from countersign.decision.queues import of_requester
 from countersign.decision.quorum import Phase, standing
 from countersign.decision.request import Operation, Request
@@ -77,7 +77,7 @@ def _is_about(home: str, request: ChangeRequest, snapshot: Snapshot) -> bool:
     ):
         return False
     made, asked = namespace.meta.created, request.meta.created
-    return not (made and asked and asked < made) and not needless(request, snapshot)
+    return not (made and asked and asked < made) and not why_not_needed(request, snapshot)
 
 
 def _is_asked_again(request: ChangeRequest, snapshot: Snapshot) -> bool:

@@ -21,7 +21,7 @@ from countersign.decision.identify import (
     shown,
 )
 from countersign.decision.lookalike import mistakable, unseen
-from countersign.decision.page import Page, passkey_errors
+from countersign.decision.page_keys import Page, passkey_errors
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.data_owners import DEPLOYERS

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from countersign.decision.identify import Directory
-from countersign.decision.page import Page
+from countersign.decision.page_keys import Page
 from countersign.decision.queues import Queues
 from countersign.resources.names import DEFAULT_ENVIRONMENT
 from countersign.resources.types import (

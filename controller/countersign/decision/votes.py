@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Final
 
 from countersign.decision.identify import Agent, Human, Machine, names_a_machine
-from countersign.decision.page import Page, site_fault
+from countersign.decision.page_keys import Page, site_fault
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import CountersignError

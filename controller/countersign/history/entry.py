@@ -14,7 +14,7 @@ from sys import intern
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from countersign.kube.document import Json, JsonObject, canonical, items, parse, text
+from countersign.kube.document import Json, JsonObject, canonical, items, name_of, parse, text
 from countersign.kube.times import rfc3339
 from countersign.resources.names import GROUP, LABEL_HISTORY
 
@@ -152,7 +152,7 @@ def parse_entry(document: JsonObject) -> Entry | None:
     try:
         head = parse(text(document, "metadata", "annotations", HEAD))
         return Entry(
-            name=text(document, "metadata", "name"),
+            name=name_of(document),
             at=datetime.fromisoformat(text(head, "at")),
             until=datetime.fromisoformat(text(head, "until")),
             operation=intern(text(head, "operation")),

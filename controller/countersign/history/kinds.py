@@ -9,7 +9,6 @@ from countersign.history.entry import Place
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.resources.names import GROUP
 
-RBAC: Final = "rbac.authorization.k8s.io"
 CLAIMS: Final = "persistentvolumeclaims"
 DEFINITIONS: Final = "customresourcedefinitions.apiextensions.k8s.io"
 

@@ -21,7 +21,7 @@ from countersign.history.fields import (
 )
 from countersign.history.kinds import CLAIMS, DEFINITIONS, RUN_ONCE
 from countersign.history.manifests import manifest
-from countersign.kube.document import Json, JsonObject, items, mapping, text
+from countersign.kube.document import Json, JsonObject, items, mapping, text, uid_of
 from countersign.kube.words import listed
 
 MANAGER: Final = "countersign-undo"
@@ -72,10 +72,6 @@ class Step(NamedTuple):
     wanted: JsonObject
     live: JsonObject
     note: str = ""
-
-
-def uid_of(document: JsonObject) -> str:
-    return text(document, "metadata", "uid")
 
 
 def by_object(changes: Iterable[Change]) -> list[list[Change]]:

@@ -10,12 +10,13 @@ from pathlib import Path
 
 from countersign.alerts.address_book import Address, AddressBook, parse_book, read_folder
 from countersign.alerts.known_addresses import KnownAddresses
-from countersign.alerts.messages import Notices, Post, environment_notice
+from countersign.alerts.messages import Post, environment_notice
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.outbox import Delivery, Outbox
 from countersign.alerts.wording import added, removed
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import DEFAULT_ENVIRONMENT
 
 _log = logging.getLogger(__name__)
@@ -30,8 +31,8 @@ class AddressChanges:
         post: Post,
         outbox: Outbox,
         known: KnownAddresses,
-        notices: Notices,
-        meter: UpkeepMetrics,
+        notices: ApiNotices,
+        meter: OperatorMetrics,
         *,
         folder: Path,
     ) -> None:

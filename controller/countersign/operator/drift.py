@@ -9,12 +9,13 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from countersign.alerts.messages import Notice, Notices
+from countersign.alerts.messages import Notice
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
 from countersign.operator import lost_protection
 from countersign.operator.lost_protection import Left, Membership, SeenSettings, Weakened
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, GROUP, VERSION
 from countersign.resources.types import Mode, Namespace, Target
 
@@ -24,7 +25,7 @@ _MOST: Final = 20  # namespaces that get an Event for one environment in one rou
 
 
 class Drift:
-    def __init__(self, api: Api, notices: Notices, meter: UpkeepMetrics) -> None:
+    def __init__(self, api: Api, notices: ApiNotices, meter: OperatorMetrics) -> None:
         self._api = api
         self._notices = notices
         self._meter = meter

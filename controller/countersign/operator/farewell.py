@@ -8,7 +8,8 @@ later the operator has no rights.
 import asyncio
 from typing import Final
 
-from countersign.alerts.messages import Condition, Report, Statuses
+from countersign.alerts.messages import Condition, Report
+from countersign.alerts.status import StatusBoard
 from countersign.cluster_state.views import State
 from countersign.kube.document import JsonObject, name_of, namespace_of
 from countersign.kube.owner import OWNER
@@ -27,7 +28,7 @@ class Farewell:
     Then the operator stops, since it has no rights any more.
     """
 
-    def __init__(self, statuses: Statuses, state: State, *, namespace: str) -> None:
+    def __init__(self, statuses: StatusBoard, state: State, *, namespace: str) -> None:
         self._statuses = statuses
         self._state = state
         self._binding = (namespace, OWNER)

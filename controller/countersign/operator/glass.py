@@ -4,13 +4,14 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Final
 
-from countersign.alerts.messages import Condition, News, Notices, environment_notice, record
+from countersign.alerts.messages import Condition, News, environment_notice, record
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.wording import harmless
 from countersign.audit.record import DecisionLog
 from countersign.decision.emergency import GLASS_LASTS, describe, glass_is_broken
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP
 from countersign.resources.types import Glass, ProtectedEnvironment
 
@@ -29,8 +30,8 @@ class GlassWatch:
         self,
         clock: Clock,
         log: DecisionLog,
-        notices: Notices,
-        meter: UpkeepMetrics,
+        notices: ApiNotices,
+        meter: OperatorMetrics,
         everybody: Callable[[News], object],
     ) -> None:
         """`everybody` sends a message to all addresses, since people have only minutes to

@@ -18,7 +18,7 @@ from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import items, text
 from countersign.operator.versions import configuration_is_older, webhooks_are_older
 from countersign.policies.emptying import emptying_policies
-from countersign.policies.kept import kept_policies
+from countersign.policies.kept_volumes import kept_policies
 from countersign.policies.label import label_policies
 from countersign.policies.leaving import leaving_policies
 from countersign.policies.objects import API, Guard, Site, quarter
@@ -26,12 +26,11 @@ from countersign.policies.records import record_policies
 from countersign.policies.shards import deal
 from countersign.policies.webhooks import webhook_configuration
 from countersign.resources.data_owners import NAMESPACE_FOUNDERS, Observed
-from countersign.resources.profile import Profile
-from countersign.resources.types import AgentIdentity, ProtectedEnvironment, Reviewer
+from countersign.resources.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
 from countersign.rules.net import net
 from countersign.tampering.agents import agent_policies
+from countersign.tampering.guard_writer import GuardWriter
 from countersign.tampering.jail import jail
-from countersign.tampering.keeper import GuardKeeper
 from countersign.tampering.selfguard import self_policies
 
 _log: Final = logging.getLogger(__name__)
@@ -80,7 +79,7 @@ class CompiledGuards:
         self,
         api: Api,
         clock: Clock,
-        keeper: GuardKeeper,
+        writer: GuardWriter,
         *,
         namespace: str,
         webhook_url: str,
@@ -93,7 +92,7 @@ class CompiledGuards:
     ) -> None:
         self._api = api
         self._clock = clock
-        self._keeper = keeper
+        self._writer = writer
         self._namespace = namespace
         self._webhook_url = webhook_url
         self._strength = strength
@@ -106,7 +105,7 @@ class CompiledGuards:
         self.site: Site | None = None
         """None until the guards were compiled."""
 
-    async def keep(
+    async def maintain(
         self,
         identities: Sequence[AgentIdentity],
         environments: Sequence[ProtectedEnvironment],
@@ -119,7 +118,7 @@ class CompiledGuards:
         Raises the first ApiError, once all has been tried; UnableError while the guards are not
         watched, or roles not listed.
         """
-        owner = await self._keeper.owner()
+        owner = await self._writer.owner()
         if not owner:
             return ()
         mutating, founders, strength, older, system = await asyncio.gather(
@@ -156,7 +155,7 @@ class CompiledGuards:
         if self._last is None and await configuration_is_older(self._api):
             # Policies hold each rule until the webhook is asked about it, also the rules that leave
             # a policy which stays.
-            await self._keeper.put_in_force(
+            await self._writer.put_in_force(
                 guards(
                     replace(site, older_webhooks=True),
                     identities,
@@ -175,7 +174,7 @@ class CompiledGuards:
             self._last = (key, made, deal(identities, agents_only=site.agents_only).left_out)
         _, made, left_out = self._last
         self.site = site
-        await self._keeper.put_in_force(made)
+        await self._writer.put_in_force(made)
         return left_out
 
     async def _serves_mutation(self) -> bool:

@@ -9,14 +9,15 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.cluster_state.views import Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.history.entry import REACH, Entry, parse_entry, store_of
 from countersign.history.room import SIGNED, giving_way
 from countersign.history.signed import Signed, signed_in
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, canonical, parse, text
+from countersign.kube.document import Json, JsonObject, canonical, name_of, parse, text
 from countersign.kube.times import render_time
-from countersign.operator.kept_objects import Following, KeptObjects, for_each
+from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.resources.kept import KeptRecord
 
 _EVERY: Final = timedelta(seconds=4)
@@ -32,7 +33,7 @@ class Room:
         self,
         api: Api,
         clock: Clock,
-        watches: Following,
+        watches: Watches,
         objects: KeptObjects,
         *,
         namespace: str,
@@ -51,7 +52,7 @@ class Room:
     def hear(self, event: str, document: JsonObject) -> None:
         entry = None if event == "DELETED" else parse_entry(document)
         if entry is None:
-            self._entries.pop(text(document, "metadata", "name"), None)
+            self._entries.pop(name_of(document), None)
         else:
             self._entries[entry.name] = entry
 

@@ -6,15 +6,16 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.decision.keeping import takes_others_along
+from countersign.cluster_state.views import Watches
+from countersign.decision.kept_data import takes_others_along
 from countersign.decision.snapshot import Snapshot
 from countersign.history.entry import NAME, store_of
 from countersign.history.signed import signed_in
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, items, text
+from countersign.kube.document import Json, JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import UnableError
 from countersign.kube.owner import ChartRole
-from countersign.operator.kept_objects import Following, KeptObjects
+from countersign.operator.kept_objects import KeptObjects
 from countersign.policies.history import (
     SignedAway,
     discarding_entry,
@@ -41,7 +42,7 @@ class Shown:
         self,
         api: Api,
         clock: Clock,
-        watches: Following,
+        watches: Watches,
         objects: KeptObjects,
         *,
         site: Callable[[], Site | None],
@@ -73,7 +74,7 @@ class Shown:
         )
 
     def _hear(self, event: str, document: JsonObject) -> None:
-        if text(document, "metadata", "name") == NAME and (
+        if name_of(document) == NAME and (
             event == "DELETED" or list(items(document, "webhooks")) != self._written.get("webhooks")
         ):
             self._written = {}
@@ -134,7 +135,7 @@ class Shown:
         owner = await self._api.patch(
             f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{NAME}", owned
         )
-        wanted = history_configuration(site, text(owner, "metadata", "uid"), entries)
+        wanted = history_configuration(site, uid_of(owner), entries)
         try:
             answer = await self._api.patch(f"{_ROOT}/{NAME}", wanted)
         except NotFoundError:

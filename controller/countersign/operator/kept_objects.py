@@ -6,11 +6,12 @@ import asyncio
 import base64
 import gzip
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
-from typing import Final, Protocol, TypeVar
+from typing import Final, TypeVar
 
 from countersign.cluster_state.informer import version_number
+from countersign.cluster_state.views import Watches
 from countersign.history.entry import Place, pack, store_of
 from countersign.history.fields import APPLIED
 from countersign.history.kinds import CLAIMS
@@ -51,20 +52,11 @@ _AT_ONCE: Final = 50  # objects that are written at the same time
 _VOLUMES: Final = "/api/v1/persistentvolumes"
 
 
-class Following(Protocol):
-    """The watches (cluster_state/informer.py)."""
-
-    def follow(self, path: str, listener: Callable[[str, JsonObject], None]) -> None: ...
-
-    def check(self, paths: Collection[str]) -> None:
-        """Raises UnableError."""
-
-
 class KeptObjects:
     """`volumes` has all of the cluster, `records` only ours, each by name."""
 
     def __init__(
-        self, api: Api, watches: Following, *, namespace: str, wake: Callable[[], object]
+        self, api: Api, watches: Watches, *, namespace: str, wake: Callable[[], object]
     ) -> None:
         """`namespace`: Countersign's own, which has the records.
 

@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cluster_state.views import LiveLook, Question
-from countersign.decision.keeping import own_work_times
+from countersign.decision.kept_data import own_work_times
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.kube.document import text

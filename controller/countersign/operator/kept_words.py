@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Final
 
 from countersign.cluster_state.makers import roots
-from countersign.decision.keeping import UNKEPT, takes_others_along
+from countersign.decision.kept_data import UNKEPT, takes_others_along
 from countersign.history.kinds import RUN_ONCE, UNSEEN_GROUPS
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
 from countersign.kube.document import items, mapping, name_of, text

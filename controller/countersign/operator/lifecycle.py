@@ -11,9 +11,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.alerts.messages import Notices, Statuses
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.status import StatusBoard
 from countersign.cluster_state.views import LiveLook
-from countersign.decision.needless import environments_now, needless
+from countersign.decision.open_requests import environments_now, why_not_needed
 from countersign.decision.quorum import Standing, standing
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
@@ -21,7 +22,7 @@ from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.operator.impact import ApiImpact
-from countersign.operator.keeping import KeptDeletions
+from countersign.operator.kept_deletions import KeptDeletions
 from countersign.operator.request_status import (
     NOT_NEEDED,
     End,
@@ -89,10 +90,10 @@ class Lifecycle:
         clock: Clock,
         live: LiveLook,
         *,
-        statuses: Statuses,
+        statuses: StatusBoard,
         impact: ApiImpact,
         kept: KeptDeletions,
-        notices: Notices,
+        notices: ApiNotices,
         cleanup: Cleanup,
     ) -> None:
         self._api = api
@@ -217,7 +218,7 @@ class Lifecycle:
         )
         if outcome in _ENDED and not may_wait_again:
             return await self._clean(request, snapshot, now) or now + _LEFT_ALONE
-        why_not = self._needless(request, snapshot, now)
+        why_not = self._why_not_needed(request, snapshot, now)
         if may_wait_again and why_not:
             return min(request.expires_at, now + _LEFT_ALONE)
         state = standing(request, snapshot, now, environments=environments_now(request, snapshot))
@@ -257,7 +258,7 @@ class Lifecycle:
         )
         return min(state.tally.usable_until or request.expires_at, now + look_again)
 
-    def _needless(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> str:
+    def _why_not_needed(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> str:
         """Why nobody has to sign the request now, or "". Always "" for a new request, since our
         view of the cluster may be older.
         """
@@ -265,7 +266,7 @@ class Lifecycle:
             return ""
         if request.change.old not in self._current.get(request.target.uid, (request.change.old,)):
             return f"{request.target.name} has been changed since, so the same command makes a new request"
-        return needless(request, snapshot)
+        return why_not_needed(request, snapshot)
 
     async def _keep(
         self,

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final, Protocol
 
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.cluster_state.views import State
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
@@ -39,10 +40,6 @@ class Reconciler(Protocol):
         """Returns when it must run again, or None. Raises CountersignError."""
 
 
-class UpkeepMeter(Protocol):
-    def reconciled(self, loop: str, *, done: bool, timestamp: float) -> None: ...
-
-
 class Upkeep:
     """Runs the `reconcilers` in order.
 
@@ -55,7 +52,7 @@ class Upkeep:
         state: State,
         reconcilers: Sequence[Reconciler],
         clock: Clock,
-        meter: UpkeepMeter,
+        meter: OperatorMetrics,
         woken: asyncio.Event,
         *,
         definitions: Definitions | None = None,

@@ -9,10 +9,11 @@ import asyncio
 from collections.abc import Callable, Collection
 from typing import Final, Protocol
 
-from countersign.alerts.messages import Condition, Notices, environment_notice
+from countersign.alerts.messages import Condition, environment_notice
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock, NotFoundError
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.resources.names import (
     API_ROOT,
     DEFAULT_ENVIRONMENT,
@@ -58,8 +59,8 @@ class Outage:
         self,
         api: Rehearsing,
         clock: Clock,
-        notices: Notices,
-        meter: UpkeepMetrics,
+        notices: ApiNotices,
+        meter: OperatorMetrics,
         *,
         namespace: str,
         wake: Callable[[], None],

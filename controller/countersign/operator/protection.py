@@ -10,18 +10,14 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, Protocol
 
-from countersign.alerts.messages import (
-    Condition,
-    Notices,
-    Report,
-    Statuses,
-    environment_notice,
-)
+from countersign.alerts.messages import Condition, Report, environment_notice
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
+from countersign.alerts.status import StatusBoard
 from countersign.decision.registration import registration_is_closed
 from countersign.decision.setting_validation import able_to_sign
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.policies.last_reviewers import is_stuck
 from countersign.resources.levels import level_of
 from countersign.resources.names import (
@@ -41,7 +37,7 @@ from countersign.resources.types import (
 
 
 class Guards(Protocol):
-    async def keep(
+    async def maintain(
         self,
         identities: Sequence[AgentIdentity],
         environments: Sequence[ProtectedEnvironment],
@@ -65,7 +61,7 @@ class Certificates(Protocol):
 
 
 class AuthorizerFiles(Protocol):
-    async def keep(self, identities: Sequence[AgentIdentity], ca_bundle: bytes) -> None:
+    async def maintain(self, identities: Sequence[AgentIdentity], ca_bundle: bytes) -> None:
         """Update the files with which the API server asks our authorizer. Raises ApiError."""
 
 
@@ -82,7 +78,7 @@ class Plan:
     """The new label for each namespace. None removes it."""
     close_registration: bool
     reports: tuple[Report, ...]
-    """Statuses. They are only written if they changed."""
+    """StatusBoard. They are only written if they changed."""
 
 
 def plan(
@@ -224,9 +220,9 @@ class Protection:
         *,
         certificates: Certificates,
         guards: Guards,
-        statuses: Statuses,
-        notices: Notices,
-        meter: UpkeepMetrics,
+        statuses: StatusBoard,
+        notices: ApiNotices,
+        meter: OperatorMetrics,
         in_force: Callable[[], Condition],
         authorizer: AuthorizerFiles | None = None,
     ) -> None:
@@ -262,7 +258,7 @@ class Protection:
             if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS
         ]
         try:
-            left_out = await self._guards.keep(
+            left_out = await self._guards.maintain(
                 identities, environments, reviewers, bundle, agents_only
             )
         except ApiError as error:
@@ -309,7 +305,7 @@ class Protection:
         """
         if self._authorizer is not None:
             try:
-                await self._authorizer.keep(identities, bundle)
+                await self._authorizer.maintain(identities, bundle)
             except ApiError as error:
                 return error
         return None
@@ -380,7 +376,7 @@ class Bulletin:
 
     def __init__(
         self,
-        statuses: Statuses,
+        statuses: StatusBoard,
         *conditions: Callable[[ProtectedEnvironment], Condition],
         fields: Callable[[], Mapping[str, object]] = dict,
     ) -> None:

@@ -30,8 +30,7 @@ from countersign.policies.objects import (
 from countersign.policies.shards import Shard
 from countersign.resources.guarded_kinds import BUILT_IN, RUNNING, SCALED
 from countersign.resources.names import ANNOTATION_CREATED_BY
-from countersign.resources.profile import Profile
-from countersign.resources.types import Mode, ProtectedEnvironment
+from countersign.resources.types import Mode, Profile, ProtectedEnvironment
 
 NAME: Final = "countersign-hardened-emptying"
 NAME_DEFINITIONS: Final = "countersign-hardened-definitions"

@@ -16,8 +16,7 @@ from countersign.policies.shards import Shard
 from countersign.resources.data_owners import Observed
 from countersign.resources.guarded_kinds import SETTINGS
 from countersign.resources.names import GROUP, LABEL_AGENT, UNANSWERED
-from countersign.resources.profile import Profile
-from countersign.resources.types import GroupResource
+from countersign.resources.types import GroupResource, Profile
 
 API: Final = "admissionregistration.k8s.io/v1"
 

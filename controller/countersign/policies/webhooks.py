@@ -48,10 +48,10 @@ from countersign.resources.guarded_kinds import (
     STATEFUL_SETS,
 )
 from countersign.resources.names import GROUP, HEARTBEAT, LABEL_PROTECTED
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     GroupResource,
     Mode,
+    Profile,
     Protect,
     ProtectedEnvironment,
     ProtectFrom,

@@ -14,6 +14,7 @@ from uuid import uuid4
 from countersign.alerts.apprise_post import ApprisePost
 from countersign.alerts.known_addresses import KnownAddresses
 from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.outbox import Outbox
 from countersign.alerts.status import StatusBoard
 from countersign.audit.decision_log import StreamDecisionLog
@@ -21,7 +22,7 @@ from countersign.certificates.authority import OwnAuthority
 from countersign.certificates.rotation import Rollover
 from countersign.cluster_state.informer import Informer, WatchedState, path_of
 from countersign.cluster_state.kopf_events import KopfEvents
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.cluster_state.owners import Ancestry
 from countersign.cluster_state.store import ClusterStore
 from countersign.decision.snapshot import Snapshot
@@ -45,24 +46,23 @@ from countersign.operator.guards import CompiledGuards
 from countersign.operator.history_room import Room
 from countersign.operator.history_shown import Shown
 from countersign.operator.impact import ApiImpact
-from countersign.operator.keeping import History, KeptDeletions
+from countersign.operator.kept_deletions import History, KeptDeletions
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lease import Lease
 from countersign.operator.lifecycle import Cleanup, Lifecycle
 from countersign.operator.loop import Reconciler, Upkeep
 from countersign.operator.observed_owners import DataOwners
-from countersign.operator.operator_metrics import UpkeepMetrics
 from countersign.operator.outage import Outage
 from countersign.operator.protection import Bulletin, Protection
-from countersign.operator.signatures_told import SignaturesTold
-from countersign.operator.telling import PeopleTold
+from countersign.operator.request_messages import PeopleTold
+from countersign.operator.signature_messages import SignaturesTold
 from countersign.policies.objects import RECORDS
 from countersign.processes.settings import Settings
 from countersign.processes.shared import VERSION, build_api
 from countersign.resources.guarded_kinds import SETTINGS
 from countersign.resources.types import Mode
+from countersign.tampering.guard_writer import GuardWriter
 from countersign.tampering.jail import is_jailed
-from countersign.tampering.keeper import GuardKeeper
 from countersign.tampering.lockdown import Tampering, lockdown_condition
 
 _READ_SECONDS: Final = 5.0
@@ -76,8 +76,8 @@ class Operator:
     settings: Settings
     api: KubernetesApi
     lease: Lease
-    guards: GuardKeeper
-    metrics: UpkeepMetrics
+    guards: GuardWriter
+    metrics: OperatorMetrics
     watches: Informer
     events: KopfEvents
     owners: DataOwners
@@ -93,7 +93,7 @@ def build_operator(settings: Settings) -> Operator:
     base = _Base(settings)
     owners = _data_owners(base)
     strengths, postures = _escalation(base)
-    tampering, keeper = _tampering(base)
+    tampering, writer = _tampering(base)
     outage = Outage(
         base.api,
         base.clock,
@@ -103,7 +103,7 @@ def build_operator(settings: Settings) -> Operator:
         wake=base.urgent.set,
     )
     certificate = _certificate(base)
-    guards = _guards(base, keeper, strengths, owners)
+    guards = _guards(base, writer, strengths, owners)
     protection = _protection(base, guards, certificate, outage)
     senders = ThreadPoolExecutor(_MESSAGES_AT_ONCE, "notifications")
     bulletin = Bulletin(
@@ -127,7 +127,7 @@ def build_operator(settings: Settings) -> Operator:
         settings=settings,
         api=base.api,
         lease=_lease(base),
-        guards=keeper,
+        guards=writer,
         metrics=base.metrics,
         watches=base.watches,
         events=_events(base),
@@ -162,7 +162,7 @@ class _Base:
         self.api = build_api(settings, "operator")
         # With the node's own clock, a wrong time would end requests early, and delete kept data.
         self.clock = ServerClock(SystemClock(), lambda: self.api.clock_ahead)
-        self.metrics = UpkeepMetrics(version=VERSION)
+        self.metrics = OperatorMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
         self.statuses = StatusBoard(self.api, self.clock)
         self.notices = ApiNotices(self.api, self.clock)
@@ -270,13 +270,13 @@ def _data_owners(base: _Base) -> DataOwners:
 
 
 def _guards(
-    base: _Base, keeper: GuardKeeper, strengths: Strengths, owners: DataOwners
+    base: _Base, writer: GuardWriter, strengths: Strengths, owners: DataOwners
 ) -> CompiledGuards:
     settings = base.settings
     return CompiledGuards(
         base.api,
         base.clock,
-        keeper,
+        writer,
         namespace=settings.namespace,
         webhook_url=settings.webhook_url,
         owners=settings.namespace_owners,
@@ -352,7 +352,7 @@ def _authorizer_files(base: _Base) -> ConfigMapFiles:
 # ── nobody takes the guards away ──────────────────────────────────────────────────────────────────
 
 
-def _tampering(base: _Base) -> tuple[Tampering, GuardKeeper]:
+def _tampering(base: _Base) -> tuple[Tampering, GuardWriter]:
     tampering = Tampering(
         base.api,
         base.clock,
@@ -362,7 +362,7 @@ def _tampering(base: _Base) -> tuple[Tampering, GuardKeeper]:
         number=lambda: uuid4().hex[:8],
         lockdown=base.settings.lockdown_after_tampering,
     )
-    return tampering, GuardKeeper(
+    return tampering, GuardWriter(
         base.api, base.clock, base.watches, told=tampering.repaired, wake=base.urgent.set
     )
 

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import Final, TypeVar
 from urllib.parse import urlsplit
 
-from countersign.decision.page import Page
+from countersign.decision.page_keys import Page
 from countersign.kube.durations import parse_duration
 from countersign.kube.errors import CountersignError
-from countersign.resources.profile import Profile
+from countersign.resources.types import Profile
 
 _ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _LEVELS: Final = ("debug", "info", "warning", "error")

@@ -11,7 +11,7 @@ import uvloop
 from countersign.audit.decision_log import StreamDecisionLog
 from countersign.certificates.serving import ServingCertificate
 from countersign.cluster_state.informer import Informer, WatchedState
-from countersign.cluster_state.live_read import ApiLiveLook
+from countersign.cluster_state.live_look import ApiLiveLook
 from countersign.cluster_state.store import ClusterStore
 from countersign.decision.limits import Bounds
 from countersign.escalation.authorizer.authorize import Authorizing
@@ -27,9 +27,9 @@ from countersign.kube.clock import ServerClock, SystemClock
 from countersign.processes.settings import Settings
 from countersign.processes.shared import VERSION, build_api
 from countersign.resources.names import DOOR
+from countersign.webhook.api_requests import ApiRequests
 from countersign.webhook.apiserver_probe import ApiServerProbe
 from countersign.webhook.app import application, reviewing
-from countersign.webhook.change_requests import ApiRequests
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.open_change_request import Opening

@@ -37,6 +37,13 @@ class Protect(StrEnum):
     DATA = "Data"
 
 
+class Profile(StrEnum):
+    """`HARDENED` refuses agents more than `STANDARD`. Teams choose it (docs/profiles.md)."""
+
+    STANDARD = "standard"
+    HARDENED = "hardened"
+
+
 class Mode(StrEnum):
     AUDIT = "Audit"
     ENFORCE = "Enforce"

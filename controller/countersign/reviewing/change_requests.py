@@ -9,7 +9,6 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from countersign.kube.document import JsonObject, canonical, items, mapping, text
-from countersign.kube.document import name_of as name_of  # noqa: PLC0414  # `undo` imports it from here
 from countersign.kube.times import parse_time
 from countersign.resources.names import GROUP, MOST_AT_ONCE
 from countersign.resources.outcomes import Outcome

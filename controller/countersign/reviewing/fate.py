@@ -3,7 +3,7 @@
 Page, terminal, lists and messages all ask `fate_of`.
 
 Only the part of the operator that keeps data knows it, and says it in `status.kept`
-(operator/keeping.py). What it does not promise there is lost.
+(operator/kept_deletions.py). What it does not promise there is lost.
 """
 
 import re

@@ -11,7 +11,7 @@ from typing import Final
 from countersign.decision.identify import SERVICE_ACCOUNT, Agent
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.escalation.posture.assess import account_groups
+from countersign.escalation.posture.assess import user_of
 from countersign.escalation.posture.strength import BUILT_IN, KUBE_SYSTEM, agent_accounts
 from countersign.kube.cel import literal
 from countersign.kube.document import mapping, text
@@ -26,11 +26,6 @@ STRONGER: Final = "may do more than Countersign allows agents, or can take over 
 APPLY: Final = "Give the file to the person you work for, who runs: kubectl apply -f FILE"
 KEEP_ACCOUNT: Final = f"Leave the account as it is, since the program may need its rights. {APPLY}"
 _IN_ITS_NODE: Final = reaches_node(named("pod"))
-
-
-def user_of(namespace: str, name: str) -> UserInfo:
-    """A ServiceAccount, as its token names it."""
-    return UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
 
 
 def home_of(user: UserInfo) -> str:

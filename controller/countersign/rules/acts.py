@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from countersign.decision.classify import Access
-from countersign.kube.document import Json, JsonObject, canonical, items, mapping, text
+from countersign.kube.document import Json, JsonObject, canonical, items, mapping, text, uid_of
 from countersign.resources.digests import sha256
 from countersign.resources.pod_kinds import BUILT_IN
 from countersign.resources.types import Change, Target
@@ -23,7 +23,7 @@ _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 def entering(case: Case) -> Access:
     """`exec` and `attach` are one act, whatever the command."""
-    uid = text(case.read, "metadata", "uid")
+    uid = uid_of(case.read)
     sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_account(case)}."
     return access(case, "exec", change("exec", {"pod": uid}, (sentence,)), uid)
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.decision.coverage import cloud_accounts
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
 from countersign.kube.durations import render_duration
 from countersign.kube.terms import Term
 from countersign.resources.cloud import SKEW, TOKEN, CloudAccount
@@ -106,7 +106,7 @@ def workload(case: Case) -> Finding:
 def entering(case: Case) -> Finding:
     if case.read is None:
         return accounts.entering(case)
-    uid = text(case.read, "metadata", "uid")
+    uid = uid_of(case.read)
     sentence = f"Any command in this pod could do all that {_role(_entries(case))} may. Its tokens and programs outlast the signature."
     return _signable(case, "exec", {"pod": uid}, (sentence,), uid)
 

@@ -9,13 +9,13 @@ from typing import Final
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request, UserInfo
 from countersign.escalation.posture.assess import account_groups
-from countersign.escalation.posture.bypasses import RBAC, Right
+from countersign.escalation.posture.bypasses import Right
 from countersign.escalation.posture.rbac_objects import parse_binding, parse_role
 from countersign.escalation.posture.strength import LEADING, grave, role_of
 from countersign.kube.cel import literal
 from countersign.kube.document import items, text
 from countersign.kube.terms import IS_NEW, NEW, OLD, Term, changed
-from countersign.resources.names import LABEL_AGENT
+from countersign.resources.names import LABEL_AGENT, RBAC
 from countersign.resources.types import Target
 from countersign.rules.accounts import APPLY, home_of
 from countersign.rules.row import Case, Finding, Known

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from countersign.escalation.posture.bypasses import CERTIFICATES, RBAC
+from countersign.escalation.posture.bypasses import CERTIFICATES
 from countersign.escalation.posture.strength import BUILT_IN, KUBE_SYSTEM
 from countersign.kube.terms import (
     IS_NEW,
@@ -29,6 +29,7 @@ from countersign.policies.label import KEPT
 from countersign.policies.objects import Rule, rules_for
 from countersign.resources import pod_kinds
 from countersign.resources.guarded_kinds import NAMESPACES
+from countersign.resources.names import RBAC
 from countersign.resources.types import GroupResource, Target
 from countersign.rules import accounts, cloud, pods, rights, secrets
 from countersign.rules.accounts import APPLY, KEEP_ACCOUNT, STRONGER

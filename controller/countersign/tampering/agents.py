@@ -29,11 +29,10 @@ from countersign.policies.objects import (
     variable,
 )
 from countersign.policies.shards import Shard
-from countersign.resources.names import GROUP
+from countersign.resources.names import GROUP, RBAC
 
 NAME: Final = "countersign-agents"
 NAME_INSIDE: Final = "countersign-agents-inside"
-_RBAC: Final = "rbac.authorization.k8s.io"
 _FLOWS: Final = (
     "flowschemas",
     "flowschemas/status",
@@ -54,7 +53,7 @@ def agent_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
 
 def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
     ours = f'request.resource.group == "{GROUP}"'
-    rights = f'request.resource.group == "{_RBAC}"'
+    rights = f'request.resource.group == "{RBAC}"'
     flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
     asked = f"object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {literals((GROUP, *_LOGINS, '*'))})))"
     spec = agents_spec(
@@ -63,7 +62,7 @@ def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
             Rule(GROUP, OWN_KINDS, ["CREATE", "UPDATE", "DELETE"]),
             Rule("apiregistration.k8s.io", ["apiservices"], ["CREATE", "UPDATE", "DELETE"]),
             Rule(
-                _RBAC,
+                RBAC,
                 ["clusterroles", "clusterrolebindings", "roles", "rolebindings"],
                 ["CREATE", "UPDATE", "DELETE"],
             ),

@@ -7,7 +7,7 @@ so a policy compares the frame.
 
 The text of conditions and the names in selectors are not in the frame. So a new agent does not wait
 for that policy. If these come out changed, the operator sees it in the answer, and puts stand-ins
-in force (tampering/keeper.py).
+in force (tampering/guard_writer.py).
 """
 
 from collections.abc import Sequence

@@ -8,9 +8,11 @@ import asyncio
 import logging
 from collections.abc import Callable
 from dataclasses import asdict, replace
-from typing import Final, Protocol
+from typing import Final
 
-from countersign.alerts.messages import Condition, Notice, Notices, record
+from countersign.alerts.messages import Condition, Notice, record
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.audit.record import DecisionLog
 from countersign.decision.emergency import unlifted
 from countersign.decision.snapshot import Snapshot
@@ -26,12 +28,6 @@ _TAKEN_OUT: Final = "the lockdown %s is NOT IN FORCE: a mutating policy or webho
 _log = logging.getLogger(__name__)
 
 
-class RepairMeter(Protocol):
-    def repaired(self, guard: str, what: str) -> None: ...
-
-    def locked(self, is_locked: bool) -> None: ...
-
-
 class Tampering:
     """`number` creates the number of a new incident."""
 
@@ -41,8 +37,8 @@ class Tampering:
         clock: Clock,
         *,
         log: DecisionLog,
-        notices: Notices,
-        meter: RepairMeter,
+        notices: ApiNotices,
+        meter: OperatorMetrics,
         number: Callable[[], str],
         lockdown: bool,
     ) -> None:
@@ -92,8 +88,8 @@ class Tampering:
         deleted.
         """
         default = snapshot.default
-        standing = unlifted(default) if default is not None else None
-        self._locking = standing or self._locking
+        current = unlifted(default) if default is not None else None
+        self._locking = current or self._locking
         if self._locking is not None and default is not None:
             if _is_lifted_by_creation(default, self._locking):
                 self._locking = replace(self._locking, incident=self._number())
@@ -101,7 +97,7 @@ class Tampering:
                 _log.warning("the lockdown %s is lifted", self._locking.incident)
                 record(self._records, self._clock, lockdownLifted=self._locking.incident)
                 self._locking = None
-            elif standing is None:
+            elif current is None:
                 await self._lock(default)
         self._meter.locked(self._locking is not None)
 

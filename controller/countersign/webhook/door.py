@@ -16,13 +16,14 @@ from countersign.decision.emergency import glass_is_broken
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.assess import user_of
 from countersign.escalation.posture.strength import AT_LEAST
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import Mode, Target
-from countersign.rules.accounts import agent_of, home_of, user_of
+from countersign.rules.accounts import agent_of, home_of
 from countersign.rules.row import Case, Finding, Row, variables
 from countersign.rules.table import RULES
 from countersign.webhook.annotations import saying, with_context

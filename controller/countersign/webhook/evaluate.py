@@ -31,7 +31,7 @@ from countersign.decision.decide import (
 )
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Actor, Agent
-from countersign.decision.keeping import kept_for, own_work_times
+from countersign.decision.kept_data import kept_for, own_work_times
 from countersign.decision.registration import registration_is_closed
 from countersign.decision.replicas import as_asked
 from countersign.decision.request import Operation, Request, UserInfo
@@ -46,11 +46,11 @@ from countersign.decision.setting_validation import (
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, mapping, text
 from countersign.resources.guarded_kinds import NAMESPACES, REVIEWERS, fixed_losses
-from countersign.resources.profile import Profile
 from countersign.resources.types import (
     AgentIdentity,
     Approval,
     Losses,
+    Profile,
     ProtectedEnvironment,
     Reviewer,
     Target,

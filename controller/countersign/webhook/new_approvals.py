@@ -1,5 +1,7 @@
 """Validates a new Approval, so that its author reads the exact reason."""
 
+from typing import Final
+
 from countersign.cluster_state.views import Question
 from countersign.decision import refusal
 from countersign.decision.answer import Answer, Reason
@@ -8,12 +10,35 @@ from countersign.decision.quorum import check
 from countersign.decision.replicas import check_target
 from countersign.decision.request import Request
 from countersign.decision.votes import ApprovalRefused
+from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.types import Approval, ChangeRequest
 from countersign.webhook.annotations import saying, with_context
-from countersign.webhook.just_signed import JustSigned
 from countersign.webhook.outside import LOOK_SECONDS, Outside
+
+_JUST: Final = 1.0
+"""Seconds. A watch delivers an Approval within milliseconds."""
+
+
+class JustSigned:
+    """Memory may not have a new Approval yet.
+
+    So the webhook looks live at these requests before it refuses the change again.
+    """
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._signed: dict[str, float] = {}
+
+    def add(self, request: str) -> None:
+        now = self._clock.monotonic()
+        self._signed = {name: at for name, at in self._signed.items() if now - at < _JUST} | {
+            request: now
+        }
+
+    def __contains__(self, request: str) -> bool:
+        return self._clock.monotonic() - self._signed.get(request, float("-inf")) < _JUST
 
 
 class NewApprovals:

@@ -13,7 +13,7 @@ from countersign.decision.decide import Facts, Withhold, operation_of
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import Bounds, Full, reached
 from countersign.decision.votes import borrows_unregistered_login
-from countersign.kube.document import text
+from countersign.kube.document import text, uid_of
 from countersign.kube.errors import UnableError
 from countersign.resources.types import (
     ChangeRequest,
@@ -176,9 +176,7 @@ async def _is_gone(target: Target, live: LiveLook, timeout: float) -> bool:
         found = await live.target(target, timeout=timeout)
     except UnableError:
         return False
-    return text(found, "metadata", "uid") != target.uid or bool(
-        text(found, "metadata", "deletionTimestamp")
-    )
+    return uid_of(found) != target.uid or bool(text(found, "metadata", "deletionTimestamp"))
 
 
 def _is_same(existing: ChangeRequest, draft: ChangeRequest) -> bool:

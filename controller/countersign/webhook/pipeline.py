@@ -32,7 +32,7 @@ from countersign.decision.classify import (
 )
 from countersign.decision.confirmation import may_confirm
 from countersign.decision.decide import Permit, Withhold, dry_run_passes, losses_of, operation_of
-from countersign.decision.earlier import ended_before
+from countersign.decision.earlier_signatures import ended_before
 from countersign.decision.emergency import lockdown_in
 from countersign.decision.identify import Agent
 from countersign.decision.limits import Full
@@ -40,7 +40,7 @@ from countersign.decision.quorum import standing
 from countersign.decision.request import Request
 from countersign.decision.retention import POLICY, claims_of, dropped
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import text
+from countersign.kube.document import text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.resources.guarded_kinds import KINDS, NAMESPACES
 from countersign.resources.types import ChangeRequest, Losses, Target
@@ -54,8 +54,7 @@ from countersign.webhook.evaluate import (
     needs_count,
     question,
 )
-from countersign.webhook.just_signed import JustSigned
-from countersign.webhook.new_approvals import NewApprovals
+from countersign.webhook.new_approvals import JustSigned, NewApprovals
 from countersign.webhook.open_change_request import Opening, required_signatures
 from countersign.webhook.outside import LOOK_SECONDS, Outside
 
@@ -395,7 +394,7 @@ class Review:
             if target.kind in KINDS or losses is None or not losses.claims:
                 raise
             return True  # we may have no right to read this kind, but its claims name its UID
-        return live is not None and text(live, "metadata", "uid") == target.uid
+        return live is not None and uid_of(live) == target.uid
 
     async def _losses(self, judged: Judged, deadline: float) -> Losses:
         target = judged.facts.change.target

@@ -21,7 +21,7 @@ from countersign.decision.answer import Answer, Reason
 from countersign.decision.classify import Deletion, classify
 from countersign.decision.decide import Withhold
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
-from countersign.decision.keeping import takes_others_along
+from countersign.decision.kept_data import takes_others_along
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.history.entry import (
@@ -40,7 +40,7 @@ from countersign.history.kinds import is_passing, is_sealed
 from countersign.http.admission_review import ReviewRefused, decode, encode
 from countersign.http.posts import Reply
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.policies.history import path_for
 from countersign.resources.guarded_kinds import KINDS
@@ -219,7 +219,7 @@ class Recorder:
             snapshot.namespaces.get(within),
         )
         created = (
-            text(subject, "metadata", "uid")
+            uid_of(subject)
             if request.operation is Operation.CREATE and isinstance(who, Agent)
             else ""
         )
@@ -231,7 +231,7 @@ class Recorder:
             until=now + (span or _AT_LEAST),
             operation=request.operation.value,
             place=place,
-            uid=text(subject, "metadata", "uid"),
+            uid=uid_of(subject),
             agents=who.identities if isinstance(who, Agent) else (),
             username=request.user.username,
             based_on=text(request.old_object, "metadata", "resourceVersion"),
@@ -309,7 +309,7 @@ def _seal(entry: Entry, listed: JsonObject, data: JsonObject) -> Json:
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "name": entry.name,
-        "uid": text(listed, "metadata", "uid"),
+        "uid": uid_of(listed),
     }
     metadata = {"name": entry.name, "labels": {HEAD: entry.name}, "ownerReferences": [owner]}
     return {

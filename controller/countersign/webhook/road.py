@@ -20,8 +20,8 @@ from countersign.decision.request import Operation, Request
 from countersign.decision.road import Closed, closed_roads, ending
 from countersign.history.entry import Place, name_of_creation, store_of
 from countersign.history.kinds import is_passing
-from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
-from countersign.kube.document import items, text
+from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
+from countersign.kube.document import items, namespace_of, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.guarded_kinds import NAMESPACES, NOTED
 from countersign.resources.names import ANNOTATION_MEANWHILE, API_VERSION
@@ -36,7 +36,6 @@ _log: Final = logging.getLogger(__name__)
 _SECONDS: Final = 1.2
 _NOTE_SECONDS: Final = 0.5
 _MOST_NOTED: Final = 30
-_METADATA: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
 
 class Road:
@@ -134,9 +133,11 @@ class Road:
     async def _on_node(self, node: str, roads: Mapping[str, Closed]) -> Closed | None:
         """A node counts like what runs on it. A drain begins with this."""
         query = {"fieldSelector": f"spec.nodeName={node}", "resourceVersion": "0"}
-        pods = items(await self._api.get("/api/v1/pods", query=query, accept=_METADATA), "items")
+        pods = items(
+            await self._api.get("/api/v1/pods", query=query, accept=METADATA_ONLY), "items"
+        )
         return next(
-            (roads[home] for pod in pods if (home := text(pod, "metadata", "namespace")) in roads),
+            (roads[home] for pod in pods if (home := namespace_of(pod)) in roads),
             None,
         )
 

@@ -48,7 +48,7 @@ class FoundKeys:
 class Expiry(NamedTuple):
     """Until when keys are registered, as `notAfter`; "" is for good.
 
-    Passkeys always expire (decision/page.py).
+    Passkeys always expire (decision/page_keys.py).
     """
 
     keys: str

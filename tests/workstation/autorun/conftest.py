@@ -3,7 +3,8 @@ import tempfile
 
 import pytest
 
-from countersign.workstation.autorun import coverage, places
+from countersign.workstation.autorun import places
+from countersign.workstation.autorun import tool_logins as coverage
 
 
 @pytest.fixture(autouse=True)

@@ -9,7 +9,8 @@ import pytest
 
 from countersign.__main__ import main
 from countersign.kube.errors import CountersignError
-from countersign.workstation.autorun import coverage, naming
+from countersign.workstation.autorun import naming
+from countersign.workstation.autorun import tool_logins as coverage
 from countersign.workstation.autorun.places import KUBECONFIG, RECORD, own_folder
 from countersign.workstation.autorun.plan import Plan, Record
 from countersign.workstation.autorun.tools import CLAUDE, CODEX, GEMINI, TOOLS

@@ -44,7 +44,7 @@ class ConfigMapFiles:
         self._shows_certificate = shows_certificate
         self._kept: tuple[object, float] | None = None
 
-    async def keep(self, identities: Sequence[AgentIdentity], ca_bundle: bytes) -> None:
+    async def maintain(self, identities: Sequence[AgentIdentity], ca_bundle: bytes) -> None:
         """Write the files if they changed. Raises ApiError."""
         known, now = (tuple(identities), ca_bundle), self._clock.monotonic()
         if self._kept is not None and self._kept[0] == known and now - self._kept[1] < INSPECTION:

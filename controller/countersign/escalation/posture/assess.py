@@ -18,8 +18,7 @@ from countersign.escalation.posture.rbac import (
     reaches,
 )
 from countersign.kube.words import listed
-from countersign.resources.profile import Profile
-from countersign.resources.types import AgentIdentity, Subject, SubjectKind
+from countersign.resources.types import AgentIdentity, Profile, Subject, SubjectKind
 
 _ACCOUNTS_OF: Final = "system:serviceaccounts:"
 BORROWED: Final = "It has the rights of whoever logs in. If that person may impersonate others, it can bypass Countersign."

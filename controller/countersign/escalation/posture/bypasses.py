@@ -13,11 +13,11 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.escalation.posture.rbac import ANY
+from countersign.resources.names import RBAC
 
 ADMISSION: Final = "admissionregistration.k8s.io"
 AUTHENTICATION: Final = "authentication.k8s.io"
 CERTIFICATES: Final = "certificates.k8s.io"
-RBAC: Final = "rbac.authorization.k8s.io"
 READS: Final = ("get", "list", "watch")
 WRITES: Final = ("create", "update", "patch")
 REMOVES: Final = ("delete", "deletecollection")

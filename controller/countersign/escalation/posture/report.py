@@ -10,9 +10,12 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final
 
-from countersign.alerts.messages import Condition, Notice, Notices, Report, Statuses
+from countersign.alerts.messages import Condition, Notice, Report
+from countersign.alerts.notices import ApiNotices
+from countersign.alerts.operator_metrics import OperatorMetrics
+from countersign.alerts.status import StatusBoard
 from countersign.cluster_state.views import State
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -48,21 +51,13 @@ _LONGEST: Final = 1000
 _PLURAL: Final = "agentidentities"
 
 
-class PostureMeter(Protocol):
-    def postures(self, held: Mapping[str, bool]) -> None:
-        """Whether each agent is held.
-
-        Agents that are missing here are gone, or their rights are unknown.
-        """
-
-
 @dataclass(frozen=True, slots=True)
 class Told:
     """Where the findings go."""
 
-    statuses: Statuses
-    notices: Notices
-    meter: PostureMeter
+    statuses: StatusBoard
+    notices: ApiNotices
+    meter: OperatorMetrics
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.alerts.messages import Condition, Report, Statuses
+from countersign.alerts.messages import Condition, Report
+from countersign.alerts.status import StatusBoard
 from countersign.cluster_state.views import LiveLook
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
@@ -34,13 +35,13 @@ IN_FLIGHT: Final = timedelta(minutes=1)
 _WHILE_UNDOING: Final = timedelta(days=1)
 
 
-class Afterwards:
+class Release:
     def __init__(
         self,
         api: Api,
         clock: Clock,
         live: LiveLook,
-        statuses: Statuses,
+        statuses: StatusBoard,
         objects: KeptObjects,
         erase: Callable[[KeptRecord], Awaitable[None]],
     ) -> None:

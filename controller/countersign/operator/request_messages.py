@@ -11,10 +11,11 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.alerts.address_book import Address, AddressBook
-from countersign.alerts.messages import Condition, Report, Statuses
+from countersign.alerts.messages import Condition, Report
 from countersign.alerts.outbox import Delivery, Outbox
+from countersign.alerts.status import StatusBoard
 from countersign.alerts.wording import news_of, unconfirmed
-from countersign.decision.needless import environments_now
+from countersign.decision.open_requests import environments_now
 from countersign.decision.quorum import tally
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
@@ -52,7 +53,7 @@ class PeopleTold:
     """Runs after `Lifecycle`, whose status it reads."""
 
     def __init__(
-        self, clock: Clock, statuses: Statuses, outbox: Outbox, book: Callable[[], AddressBook]
+        self, clock: Clock, statuses: StatusBoard, outbox: Outbox, book: Callable[[], AddressBook]
     ) -> None:
         self._clock = clock
         self._statuses = statuses

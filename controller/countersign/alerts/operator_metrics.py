@@ -14,7 +14,7 @@ from prometheus_client import (
 from prometheus_client.process_collector import ProcessCollector
 
 
-class UpkeepMetrics:
+class OperatorMetrics:
     def __init__(self, *, version: str) -> None:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no annotation for it
         self._registry = CollectorRegistry()

@@ -15,7 +15,7 @@ from countersign.resources.guarded_kinds import ENVIRONMENTS, IDENTITIES, NAMESP
 from countersign.resources.types import ChangeRequest, Mode, ProtectedEnvironment
 
 
-def needless(request: ChangeRequest, snapshot: Snapshot) -> str:
+def why_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
     """Why nobody has to sign for the change now; "" if somebody has to, or if that is unclear."""
     target = request.target
     settings = {

@@ -10,8 +10,9 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.alerts.address_book import AddressBook
-from countersign.alerts.messages import Report, Statuses
+from countersign.alerts.messages import Report
 from countersign.alerts.outbox import Outbox
+from countersign.alerts.status import StatusBoard
 from countersign.alerts.wording import signed_in_your_name
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock
@@ -26,7 +27,7 @@ class SignaturesTold:
     """Puts the messages into the outbox, which `PeopleTold` sends."""
 
     def __init__(
-        self, clock: Clock, statuses: Statuses, outbox: Outbox, book: Callable[[], AddressBook]
+        self, clock: Clock, statuses: StatusBoard, outbox: Outbox, book: Callable[[], AddressBook]
     ) -> None:
         self._clock, self._statuses, self._outbox, self._book = clock, statuses, outbox, book
         self._new: dict[str, str] = {}

@@ -19,7 +19,7 @@ from typing import Final
 
 from countersign.cluster_state.views import Watches
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text, uid_of
 from countersign.kube.owner import OWNER
 from countersign.policies.objects import COLLECTIONS, Guard, root_of
 from countersign.tampering.frame import NOT_AS_WRITTEN, as_written
@@ -76,7 +76,7 @@ class _Kept:
         )
 
 
-class GuardKeeper:
+class GuardWriter:
     """`told` hears of each repair, `wake` brings the next `put_in_force`.
 
     `pause`: seconds between two attempts at a write that the guards do not let through yet.
@@ -99,7 +99,7 @@ class GuardKeeper:
         self._pause = pause
         self._kept: dict[str, _Kept] = {}
         self._known: set[str] = set()
-        self._standing: set[str] = set()
+        self._existing: set[str] = set()
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._tasks: set[asyncio.Task[None]] = set()
         self._watches = watches
@@ -138,7 +138,7 @@ class GuardKeeper:
         # The old guards go only once the new ones hold.
         await asyncio.sleep(loaded - asyncio.get_running_loop().time())
         failed = next(filter(None, answers), None)
-        for path in (self._standing | self._kept.keys()) - {guard.path for guard in wanted}:
+        for path in (self._existing | self._kept.keys()) - {guard.path for guard in wanted}:
             async with self._locks[path]:
                 self._kept.pop(path, None)
                 await self._drop(path)
@@ -164,11 +164,11 @@ class GuardKeeper:
 
         Ours is put back in a task of its own: the next event does not wait for it.
         """
-        path = f"{root}/{text(document, 'metadata', 'name')}"
+        path = f"{root}/{name_of(document)}"
         if event != "DELETED" and _is_owned(document):
-            self._standing.add(path)
+            self._existing.add(path)
         else:
-            self._standing.discard(path)
+            self._existing.discard(path)
         is_being_written = path in self._locks and self._locks[path].locked()
         known = self._kept.get(path)
         if is_being_written or (
@@ -327,7 +327,7 @@ class GuardKeeper:
                 path,
                 error,
             )
-        self._standing.discard(path)
+        self._existing.discard(path)
 
     async def _remove(self, path: str) -> None:
         try:
@@ -349,7 +349,7 @@ class GuardKeeper:
                 )
             self._kept.clear()
             return ""
-        return text(role, "metadata", "uid")
+        return uid_of(role)
 
 
 def _restoring(guard: Guard) -> list[JsonObject]:

@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.decision.coverage import protects_from
-from countersign.decision.needless import asker
+from countersign.decision.open_requests import asker
 from countersign.decision.snapshot import Snapshot
 from countersign.resources.data_owners import DEPLOYERS
 from countersign.resources.guarded_kinds import KINDS, NAMESPACES, RUNNING

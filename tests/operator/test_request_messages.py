@@ -3,7 +3,7 @@
 import pytest
 
 from countersign.kube.api import ApiError
-from countersign.operator import telling
+from countersign.operator import request_messages as telling
 from countersign.resources.names import ANNOTATION_REASON, GROUP, VERSION
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.notifications import MemoryPost, Notifying

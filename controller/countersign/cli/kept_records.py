@@ -14,7 +14,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.cli.kept_changes import Choice, Store, look
+from countersign.cli.history_store import Choice, Store, look
 from countersign.history.entry import DELETE, Entry, Place
 from countersign.history.kinds import CLAIMS, is_custom
 from countersign.history.plan import Action, Change, plan

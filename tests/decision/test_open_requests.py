@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.decision.needless import needless
+from countersign.decision.open_requests import why_not_needed
 from countersign.resources.names import GROUP
 from countersign.resources.types import (
     Change,
@@ -69,7 +69,7 @@ NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
     ],
 )
 def test_somebody_has_to_sign(request_fields, cluster):
-    assert needless(change_request(**request_fields), snapshot(*cluster)) == ""
+    assert why_not_needed(change_request(**request_fields), snapshot(*cluster)) == ""
 
 
 @pytest.mark.parametrize(
@@ -117,4 +117,4 @@ def test_somebody_has_to_sign(request_fields, cluster):
     ],
 )
 def test_nobody_has_to_sign(request_fields, cluster, why):
-    assert why in needless(change_request(**request_fields), snapshot(*cluster))
+    assert why in why_not_needed(change_request(**request_fields), snapshot(*cluster))

@@ -9,10 +9,9 @@ import pytest
 from countersign.kube.api import ApiError
 from countersign.resources.data_owners import Observed
 from countersign.resources.names import ANNOTATION_ANSWERS, DOOR
-from countersign.resources.profile import Profile
-from countersign.resources.types import GroupResource, Meta, ProtectFrom, Reviewer
+from countersign.resources.types import GroupResource, Meta, Profile, ProtectFrom, Reviewer
 from countersign.tampering.frame import NOT_AS_WRITTEN
-from countersign.tampering.keeper import form
+from countersign.tampering.guard_writer import form
 from tests.support.objects import environment
 from tests.support.operator import ROLE
 from tests.tampering._guarded import (
@@ -29,7 +28,7 @@ from tests.tampering._guarded import (
 class TestPuttingInForce:
     async def test_the_frame_is_written_after_the_other_policies(self):
         world = Cluster()
-        assert await world.keep() == ()
+        assert await world.maintain() == ()
         posted = [path for verb, path in world.api.calls if verb == "POST"]
         assert list(world.guards())[-3:-1] == [
             f"{POLICIES}/countersign-guards",
@@ -40,11 +39,11 @@ class TestPuttingInForce:
         assert owners == {"role"}
 
     async def test_a_second_time_writes_nothing(self, world):
-        await world.keep()
+        await world.maintain()
         assert world.api.writes() == []
 
     async def test_only_what_is_new_is_written(self, world):
-        await world.keep(bundle=b"ANOTHER")
+        await world.maintain(bundle=b"ANOTHER")
         written = [
             ("PATCH", f"{POLICIES}/countersign-guards"),
             ("PATCH", f"{POLICIES}/countersign-guards-2"),
@@ -55,25 +54,25 @@ class TestPuttingInForce:
         )
 
     async def test_a_new_reviewer_is_compiled(self, world):
-        await world.keep()
+        await world.maintain()
         assert f"{POLICIES}/countersign-agent-tokens" not in world.guards()
         world.reviewers.append(Reviewer(Meta("bob"), ("bob@example.com",)))
-        await world.keep()
+        await world.maintain()
         assert "bob@example.com" in str(world.guards()[f"{POLICIES}/countersign-agent-tokens"])
 
     async def test_what_was_seen_to_own_data_is_compiled(self, world):
         world.observed = Observed(
             objects=frozenset({(GroupResource("", "configmaps"), "the-owner")})
         )
-        await world.keep()
+        await world.maintain()
         assert world.api.writes()[-1] == ("PATCH", CONFIGURATION)
         assert "the-owner" in str(world.guards()[CONFIGURATION]["webhooks"][0]["matchConditions"])
 
     async def test_after_a_restart_what_was_changed_meanwhile_is_right_again(self, world):
         whole = world.guards()
         world.tamper(CONFIGURATION, emptied)
-        world.keeper = world.new_keeper()
-        await world.keep()
+        world.compiled = world.new_compiled()
+        await world.maintain()
         assert {path: form(tree) for path, tree in world.guards().items()} == {
             path: form(tree) for path, tree in whole.items()
         }
@@ -86,7 +85,7 @@ class TestPuttingInForce:
         }
         world.api.objects[f"{POLICIES}/countersign-x"] = stranger
         await world.hear_all()
-        await world.keeper.keep([], [environment()], [], b"PEM")
+        await world.compiled.maintain([], [environment()], [], b"PEM")
         left = {path.rpartition("/")[2] for path in world.guards()}
         for_everybody = (
             "guards",
@@ -106,14 +105,14 @@ class TestPuttingInForce:
 
     async def test_below_1_36_without_mutating_policies(self):
         world = Cluster(mutating=False)
-        await world.keep()
+        await world.maintain()
         assert not [path for path in world.guards() if "mutating" in path]
 
     async def test_an_upgrade_of_the_api_server_brings_them(self):
         world = Cluster(mutating=False)
-        await world.keep()
+        await world.maintain()
         world.api.objects[API]["resources"] = [{"name": name} for name in COLLECTIONS]
-        await world.keep()
+        await world.maintain()
         assert {path.removeprefix(f"{API}/") for path in world.guards() if "mutating" in path} == {
             f"mutatingadmission{kind}/countersign-label" for kind in ("policies", "policybindings")
         }
@@ -122,10 +121,10 @@ class TestPuttingInForce:
         """In the versions that it serves: an owner of an unknown kind counts as gone as soon as
         somebody defines the kind.
         """
-        world.keeper = world.new_keeper(owners=("example.com/Team",))
+        world.compiled = world.new_compiled(owners=("example.com/Team",))
 
         async def allowed():
-            await world.keep()
+            await world.maintain()
             owners = next(
                 each
                 for each in world.guards()[f"{POLICIES}/countersign-label"]["spec"]["variables"]
@@ -163,7 +162,7 @@ class TestPuttingInForce:
         )
 
     async def test_protect_from_people_adds_entries(self, world):
-        await world.keep(protect_from=ProtectFrom.PEOPLE)
+        await world.maintain(protect_from=ProtectFrom.PEOPLE)
         names = [entry["name"] for entry in world.api.objects[CONFIGURATION]["webhooks"]]
         assert "people.kube-countersign.dev" in names
 
@@ -187,23 +186,23 @@ def refusing(times):
 class TestUntilTheGuardsAreTakenUp:
     async def test_it_is_written_again_until_they_let_it_through(self):
         world = refusing(49)
-        await world.keep()
+        await world.maintain()
         assert CONFIGURATION in world.api.objects
         assert world.told == []
 
     async def test_that_they_do_not_is_an_error_which_says_why(self):
         world = refusing(50)
         with pytest.raises(ApiError, match="a mutating policy or webhook changes it: remove that"):
-            await world.keep()
+            await world.maintain()
         assert f"{POLICIES}/countersign-records" in world.api.objects, "it keeps no other back"
-        await world.keep()
+        await world.maintain()
         assert CONFIGURATION in world.api.objects
 
     async def test_another_refusal_is_not_waited_for(self):
         world = Cluster(pause=60)
         world.api.failing["POST", POLICIES] = ApiError(403, "cannot create")
         with pytest.raises(ApiError, match="cannot create"):
-            await world.keep()
+            await world.maintain()
 
 
 class TestWhileItsReturnIsRefused:
@@ -242,7 +241,7 @@ class TestWhileItsReturnIsRefused:
         await world.event(CONFIGURATION, "DELETED" if harm == "deleted" else "MODIFIED")
         assert world.woken
         with pytest.raises(ApiError, match="'silence'"):
-            await world.keep()
+            await world.maintain()
         assert self.standing_in(world) == {
             "agents-0",
             "agents-claims",
@@ -264,7 +263,7 @@ class TestWhileItsReturnIsRefused:
         }
 
         world.api.policy = defaulted
-        await world.keep()
+        await world.maintain()
         assert self.standing_in(world) == set()
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
@@ -273,12 +272,12 @@ class TestWhileItsReturnIsRefused:
         world.writer.let_go()
         world.api.objects[CONFIGURATION]["metadata"].pop("labels")
         with pytest.raises(ApiError, match="'silence'"):
-            await world.keep()
+            await world.maintain()
         assert self.standing_in(world) == set()
 
 
 async def test_the_webhook_is_asked_about_a_new_agent_before_anything_else(world):
-    await world.keep("kiro", "new")
+    await world.maintain("kiro", "new")
     assert world.api.writes()[0] == ("PATCH", CONFIGURATION)
     assert not [path for _, path in world.api.writes() if "countersign-guards" in path]
 
@@ -309,14 +308,14 @@ class TestOlderWebhooks:
         world.api.world.put(
             "/api/v1/namespaces/countersign/pods/webhook", {**pod, "status": {"phase": phase}}
         )
-        await world.keep()
+        await world.maintain()
         assert (self.RULES in world.guards()) is waits
         assert (f"{DOOR}/" in str(world.guards()[CONFIGURATION])) is not waits
 
     async def test_after_an_older_operator_the_policies_go_last(self, world):
         world.tamper(CONFIGURATION, lambda tree: tree.update(webhooks=tree["webhooks"][:1]))
-        world.keeper = world.new_keeper()
-        await world.keep()
+        world.compiled = world.new_compiled()
+        await world.maintain()
         written = [each for each in world.api.writes() if each[1] in (self.RULES, CONFIGURATION)]
         assert written[-2:] == [("PATCH", CONFIGURATION), ("DELETE", self.RULES)]
 
@@ -327,7 +326,7 @@ class TestUninstalling:
         del world.api.objects[CONFIGURATION]
         await world.event(CONFIGURATION, "DELETED")
         assert CONFIGURATION not in world.api.objects
-        assert await world.keep() == ()
+        assert await world.maintain() == ()
         assert CONFIGURATION not in world.api.objects
         assert world.told == []
 
@@ -339,7 +338,7 @@ class TestUninstalling:
 
     async def test_with_a_new_owner_all_follow_it(self, world):
         world.api.objects[ROLE]["metadata"]["uid"] = "role-2"
-        await world.keep()
+        await world.maintain()
         owners = {tree["metadata"]["ownerReferences"][0]["uid"] for tree in world.guards().values()}
         assert owners == {"role-2"}
 
@@ -357,22 +356,22 @@ class TestProfiles:
 
     async def test_the_hardened_one_is_put_in_force_and_taken_away(self, world):
         assert self.hardened(world) == []
-        world.keeper = world.new_keeper(Profile.HARDENED)
-        await world.keep()
+        world.compiled = world.new_compiled(Profile.HARDENED)
+        await world.maintain()
         assert self.hardened(world)
-        world.keeper = world.new_keeper()
+        world.compiled = world.new_compiled()
         await world.hear_all()
-        await world.keep()
+        await world.maintain()
         assert self.hardened(world) == []
 
     async def test_the_bound_of_own_work_moves_each_quarter_of_an_hour(self, world):
-        world.keeper = world.new_keeper(Profile.HARDENED)
-        await world.keep(own_work=timedelta(hours=1))
+        world.compiled = world.new_compiled(Profile.HARDENED)
+        await world.maintain(own_work=timedelta(hours=1))
         for minutes, expected in (
             (14, []),
             (1, [("PATCH", f"{POLICIES}/countersign-hardened-emptying")]),
         ):
             world.api.calls.clear()
             world.clock.forward(timedelta(minutes=minutes))
-            await world.keep(own_work=timedelta(hours=1))
+            await world.maintain(own_work=timedelta(hours=1))
             assert world.api.writes() == expected

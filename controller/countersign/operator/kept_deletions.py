@@ -9,18 +9,18 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.alerts.messages import Statuses
+from countersign.alerts.status import StatusBoard
 from countersign.cluster_state.owners import is_scratch
 from countersign.cluster_state.views import LiveLook
-from countersign.decision.keeping import kept_for, takes_others_along
+from countersign.decision.kept_data import kept_for, takes_others_along
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock
 from countersign.kube.document import Json, uid_of
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time
-from countersign.operator.kept_afterwards import IN_FLIGHT, Afterwards
 from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.operator.kept_own_work import OwnVolumes
+from countersign.operator.kept_release import IN_FLIGHT, Release
 from countersign.operator.kept_words import balancers, in_history, not_in_history, sentence, unkept
 from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, fixed_losses
 from countersign.resources.kept import RETAIN, KeptRecord, ListedVolume, Volume, as_listed
@@ -48,7 +48,7 @@ class KeptDeletions:
         api: Api,
         clock: Clock,
         live: LiveLook,
-        statuses: Statuses,
+        statuses: StatusBoard,
         objects: KeptObjects,
         history: History,
     ) -> None:
@@ -60,7 +60,7 @@ class KeptDeletions:
         # By change request: the claims that would be deleted with an owner.
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
         self._own = OwnVolumes(clock, live, objects)
-        self._afterwards = Afterwards(api, clock, live, statuses, objects, history.erase)
+        self._release = Release(api, clock, live, statuses, objects, history.erase)
 
     async def planned(
         self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
@@ -109,7 +109,7 @@ class KeptDeletions:
         """
         self._objects.check()
         name, span = request.meta.name, kept_for(request, snapshot)
-        if not span or self._objects.is_ours(request.target) or self._afterwards.is_paused(name):
+        if not span or self._objects.is_ours(request.target) or self._release.is_paused(name):
             return planned
         record = self._objects.records.get(name)
         if record and record.undo:
@@ -266,9 +266,9 @@ class KeptDeletions:
             name: owned for name, owned in self._owned.items() if name in snapshot.requests
         }
         try:
-            await self._own.keep(snapshot, self._afterwards.is_paused)
+            await self._own.keep(snapshot, self._release.is_paused)
         finally:
-            await self._afterwards.reconcile(snapshot)
+            await self._release.reconcile(snapshot)
 
 
 def _as_json(volume: ListedVolume) -> Json:

@@ -23,7 +23,7 @@ from countersign.history.entry import (
     unpack,
 )
 from countersign.history.plan import Change
-from countersign.kube.document import JsonObject, items, parse, text
+from countersign.kube.document import JsonObject, items, name_of, namespace_of, parse, text
 from countersign.kube.errors import CountersignError
 from countersign.resources.names import LABEL_HISTORY
 from countersign.workstation.arguments import ago
@@ -158,7 +158,7 @@ class Store:
                     f"{self.root}/secrets",
                     f"{HEAD} in ({','.join(sealed[start : start + _NAMES])})",
                 ):
-                    self._bodies[text(each, "metadata", "name")] = text(each, "data", BODY)
+                    self._bodies[name_of(each)] = text(each, "data", BODY)
         except KubectlError as error:
             if not error.forbidden:
                 raise
@@ -226,8 +226,8 @@ def look(cluster: Cluster, places: Iterable[Place]) -> Mapping[Place, JsonObject
             ):
                 if (
                     place := within._replace(
-                        namespace=text(each, "metadata", "namespace"),
-                        name=text(each, "metadata", "name"),
+                        namespace=namespace_of(each),
+                        name=name_of(each),
                     )
                 ) in wanted:
                     found[place] = each
