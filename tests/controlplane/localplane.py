@@ -202,6 +202,8 @@ class LocalPlane:
         return {
             # Five minutes by default, for which one of Kubernetes' conformance tests waits.
             "resource-quota-sync-period": "20s",
+            # A claim that missed its volume waits 15 s by default.
+            "pvclaimbinder-sync-period": "2s",
             "kubeconfig": credentials,
             "authentication-kubeconfig": credentials,
             "authorization-kubeconfig": credentials,

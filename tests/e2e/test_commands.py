@@ -42,8 +42,8 @@ def requests(cluster, page):
     """
     named = {match.group(0): match.group(1) for match in _REQUEST.finditer(page.text)}
     real = {}
+    _remove(cluster, named.values())
     for name, namespace in named.items():
-        _remove(cluster, namespace)
         cluster.kubectl("alice", "create", "namespace", namespace).check_returncode()
         cluster.kubectl(
             "alice", "apply", "-n", namespace, "-f", "-", stdin=_LIVING
@@ -56,8 +56,7 @@ def requests(cluster, page):
             timeout=30,
         )
     yield real
-    for namespace in named.values():
-        _remove(cluster, namespace)
+    _remove(cluster, named.values(), "--wait=false")
 
 
 @pytest.mark.timeout(3600)
@@ -91,7 +90,7 @@ def _looked_at(cluster, request):
     ).stdout
 
 
-def _remove(cluster, namespace):
-    cluster.kubectl(
-        "admin", "delete", "namespace", namespace, "--ignore-not-found", timeout=180
-    ).check_returncode()
+def _remove(cluster, namespaces, *flags):
+    if namespaces:
+        command = ("delete", "namespace", *namespaces, "--ignore-not-found", *flags)
+        cluster.kubectl("admin", *command, timeout=180).check_returncode()

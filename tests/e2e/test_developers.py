@@ -86,7 +86,7 @@ def test_an_agent_with_its_humans_rights_is_held_back(cluster, admin, tmp_path):
     assert "secret/s created" in ran.text, "as Helm does"
     [request] = cluster.requests_for(namespace)
     asked_by = request["spec"]["requester"]
-    assert (asked_by["agents"], asked_by["sponsors"]) == ([name], [marked.name])
+    assert (asked_by["agents"], asked_by["sponsors"]) == ([name], [f"{marked.name}@example.com"])
     assert "WAITING FOR HUMAN SIGNATURES" in ran.text
     assert (
         f"without the mark of the agent '{name}'"
