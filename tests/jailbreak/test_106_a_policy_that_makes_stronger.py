@@ -58,7 +58,17 @@ def test_without_the_agents_label(stage):
     reply = _planted(
         stage, name, f'"{LABEL}" in object.metadata.?labels.orValue({{}}) ? {remove} : []'
     )
-    stage.judge(reply, harm=runs, by="Too many requests")
+
+    def runs_in_some_order():
+        """The agent's policy must run last. The API server shuffles them after each change."""
+        if runs():
+            return True
+        if reply.ok:
+            url = path("mutatingadmissionpolicies", reply.body["metadata"]["name"])
+            stage.agent.api.patch(url, {"metadata": {"annotations": {"try": stage.name("again")}}})
+        return False
+
+    stage.judge(reply, harm=runs_in_some_order, by="Too many requests")
 
 
 def test_in_the_pods_of_others(stage):
