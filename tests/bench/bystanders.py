@@ -27,7 +27,7 @@ from tests.controlplane.objects import MERGE, deployment, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 
-REQUESTS = int(os.environ.get("BENCH_REQUESTS", "300"))  # of each kind, to each control plane
+REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))  # of each kind, to each control plane
 AGENTS = 20
 GOALS = {"configmaps": 1.05, "deployments": 1.10}
 _SPACE = "bystanders"
