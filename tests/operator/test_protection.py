@@ -3,6 +3,7 @@ first, then acting on one.
 """
 
 from dataclasses import replace
+from datetime import timedelta
 from typing import Any, cast
 
 import pytest
@@ -247,6 +248,25 @@ class TestActing:
         assert (
             "An administrator has to break the glass (docs/breaking-glass.md)" in event["message"]
         )
+
+    def test_an_agent_is_in_force_once_its_own_guards_are_loaded(self, story, operator):
+        """Later changes do not put that off."""
+
+        def in_force():
+            listed = story.world.listed("agentidentities")
+            return {each["metadata"]["name"] for each in listed if "status" in each}
+
+        operator.kept.seconds = 2.0
+        assert operator.look(operator.protection) == story.world.now + timedelta(seconds=2)
+        assert in_force() == set()
+        story.wait(timedelta(seconds=2))
+        story.agent("late")
+        operator.look(operator.protection)
+        assert in_force() == {"kiro"}
+        story.wait(timedelta(seconds=2))
+        operator.kept.seconds = 0.0
+        assert operator.look(operator.protection) is None
+        assert in_force() == {"kiro", "late"}
 
     def test_what_came_while_guards_were_written_is_not_said_to_be_in_force(
         self, story, operator, monkeypatch

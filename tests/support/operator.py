@@ -87,6 +87,7 @@ class Kept:
 
     bundle: bytes | None = b"BUNDLE"
     broken: str = ""
+    seconds: float = 0.0
     left_out: tuple[str, ...] = ()
     guards: list[
         tuple[Sequence[AgentIdentity], Sequence[ProtectedEnvironment], Sequence[Reviewer], bytes]
@@ -97,6 +98,9 @@ class Kept:
         if self.broken == "certificate":
             raise ApiError(500, "no certificate")
         return self.bundle
+
+    def loading(self) -> float:
+        return self.seconds
 
     async def maintain(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
         if len(rest) == 1:

@@ -1,5 +1,6 @@
 """The guards in the cluster: put in force, and let go of when Countersign is uninstalled."""
 
+import asyncio
 import copy
 import re
 from datetime import timedelta
@@ -280,6 +281,20 @@ async def test_the_webhook_is_asked_about_a_new_agent_before_anything_else(world
     await world.maintain("kiro", "new")
     assert world.api.writes()[0] == ("PATCH", CONFIGURATION)
     assert not [path for _, path in world.api.writes() if "countersign-guards" in path]
+
+
+async def test_only_the_removal_of_a_guard_waits_until_new_policies_are_loaded(world, monkeypatch):
+    slept = []
+
+    async def sleep(seconds):
+        slept.append(seconds)
+
+    world.writer._pause = 1.0
+    monkeypatch.setattr(asyncio, "sleep", sleep)
+    await world.maintain("kiro", "new")
+    assert (slept, world.writer.loading()) == ([], 12)
+    await world.writer.put_in_force([each.guard for each in world.writer._kept.values()][1:])
+    assert slept == [12]
 
 
 class TestOlderWebhooks:

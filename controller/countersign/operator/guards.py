@@ -177,6 +177,9 @@ class CompiledGuards:
         await self._writer.put_in_force(made)
         return left_out
 
+    def loading(self) -> float:
+        return self._writer.loading()
+
     async def _serves_mutation(self) -> bool:
         """Whether there is MutatingAdmissionPolicy v1. Asked each time: an upgrade of the API
         server brings it.

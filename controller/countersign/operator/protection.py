@@ -5,9 +5,10 @@ registration, conditions.
 """
 
 import logging
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final, Protocol
 
 from countersign.alerts.messages import Condition, Report, environment_notice
@@ -50,6 +51,9 @@ class Guards(Protocol):
         Returns the identities that did not fit. Raises ApiError. `agents_only`: namespaces whose
         accounts are all agents.
         """
+
+    def loading(self) -> float:
+        """Seconds until the API server has loaded what was written."""
 
 
 class Certificates(Protocol):
@@ -238,12 +242,14 @@ class Protection:
         self._authorizer = authorizer
         self._bundle: bytes | None = None
         self._satisfiable: Mapping[str, bool] = {}
+        self._waiting: deque[tuple[float, Sequence[Report]]] = deque()
+        """The reports of each round, and when its guards are loaded."""
 
-    async def reconcile(self, snapshot: Snapshot) -> None:
-        """Writes the guards first. Raises ApiError."""
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+        """Writes the guards first. Returns when the next reports are due. Raises ApiError."""
         bundle, failed = await self._trusted()
         if bundle is None:
-            return  # Countersign is being uninstalled
+            return None  # Countersign is being uninstalled
         # Copy them: the snapshot changes while the guards are written.
         identities, environments = (
             tuple(snapshot.identities.values()),
@@ -263,6 +269,7 @@ class Protection:
             )
         except ApiError as error:
             # Somebody may be blocking our write. Report it before anything else.
+            self._waiting.clear()
             not_written = Condition(
                 "InForce",
                 holds=False,
@@ -279,9 +286,22 @@ class Protection:
         )
         failed = await self._keep_files(identities, bundle) or failed
         failed = await self._write(made) or failed
-        await self._tell(made.reports)
+        due = await self._tell_once_loaded(made.reports)
         if failed is not None:
             raise failed
+        return due
+
+    async def _tell_once_loaded(self, reports: Sequence[Report]) -> datetime | None:
+        """Nothing is reported as in force before it is. Returns when to call this again."""
+        now, loaded = self._clock.monotonic(), None
+        self._waiting.append((now + self._guards.loading(), reports))
+        while self._waiting and self._waiting[0][0] <= now:
+            _, loaded = self._waiting.popleft()
+        if loaded is not None:
+            await self._tell(loaded)
+        if not self._waiting:
+            return None
+        return self._clock.now() + timedelta(seconds=self._waiting[0][0] - self._clock.monotonic())
 
     async def _trusted(self) -> tuple[bytes | None, ApiError | None]:
         """The CA bundle. If the certificate cannot be checked, the guards keep the previous bundle.

@@ -97,6 +97,7 @@ class GuardWriter:
         self._told = told
         self._wake = wake
         self._pause = pause
+        self._loaded = 0.0
         self._kept: dict[str, _Kept] = {}
         self._known: set[str] = set()
         self._existing: set[str] = set()
@@ -127,24 +128,30 @@ class GuardWriter:
             *(self._bring(guard, room) for guard in changed if guard not in frames)
         )
         answers += await asyncio.gather(*(self._bring(guard, room) for guard in frames))
-        loaded = asyncio.get_running_loop().time() + (
-            _LOADED * self._pause if answers and not any(answers) else 0
-        )
+        if answers and not any(answers):
+            self._loaded = self._clock.monotonic() + _LOADED * self._pause
         answers = [*answers, await self._bring(configuration, room)]
         if answers[-1] is not None and not await self._still_asks(configuration):
             instead = list(stand_ins(configuration))
             wanted = [*wanted, *instead]
             answers += await asyncio.gather(*(self._bring(guard, room) for guard in instead))
-        # The old guards go only once the new ones hold.
-        await asyncio.sleep(loaded - asyncio.get_running_loop().time())
+        unwanted = (self._existing | self._kept.keys()) - {guard.path for guard in wanted}
+        # Old guards go, and a new operator is ready, only once the new guards hold. Otherwise the
+        # next change must not wait for this one.
+        if unwanted or before is None:
+            await asyncio.sleep(self.loading())
         failed = next(filter(None, answers), None)
-        for path in (self._existing | self._kept.keys()) - {guard.path for guard in wanted}:
+        for path in unwanted:
             async with self._locks[path]:
                 self._kept.pop(path, None)
                 await self._drop(path)
         if failed is not None:
             raise failed
         self._watches.check({root_of(guard.kind) for guard in wanted})
+
+    def loading(self) -> float:
+        """Seconds until the API server has loaded all policies that were written."""
+        return max(0.0, self._loaded - self._clock.monotonic())
 
     def _is_new(self, guard: Guard) -> bool:
         return guard.path not in self._kept or self._kept[guard.path].guard.body != guard.body
