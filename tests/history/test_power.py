@@ -51,6 +51,11 @@ def said(cluster, place, wanted, live=None, signed=()):
             },
             "the rule TokenSecret",
         ),
+        (
+            Place("sparkoperator.k8s.io", "v1", "sparkapplications", "payments", "x"),
+            {"spec": {"serviceAccountName": "weak", "driver": {"serviceAccount": "strong"}}},
+            "its account",
+        ),
         (Place(RBAC, "v1", "clusterrolebindings", "", "x"), {}, "the whole cluster"),
         (Place("", "v1", "configmaps", "kube-system", "x"), {}, "the whole cluster"),
     ],

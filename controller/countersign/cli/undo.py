@@ -292,7 +292,11 @@ def _ask_about_power(
 ) -> None:
     """Raises CountersignError unless the person agrees."""
     # A record's own copies have no username: the operator wrote them.
-    shown = [each for each in steps if each.action in WRITING and each.changes[-1].entry.username]
+    shown = [
+        each
+        for each in steps
+        if each.action in WRITING and any(change.entry.username for change in each.changes)
+    ]
     if not shown:
         return
     from countersign.cli.undo_power import powerful  # noqa: PLC0415  # it takes long to load

@@ -20,7 +20,7 @@ from countersign.history.manifests import manifest
 from countersign.history.plan import Action, Step
 from countersign.kube.document import JsonObject, name_of, namespace_of
 from countersign.resources.names import API_VERSION, RBAC
-from countersign.rules.pods import POD
+from countersign.rules.pods import CUSTOM_ACCOUNT, POD
 from countersign.rules.row import Case, Row, variables
 from countersign.rules.table import RULES
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
@@ -90,6 +90,9 @@ class _Table:
         for row in RULES:
             if row.unkept or (row.judge and not accounts) or not row.meets(request):
                 continue
+            if row.account is CUSTOM_ACCOUNT:
+                # A made-up object may name a harmless one in a field that the API server drops.
+                return "its account cannot be checked"
             if row.judge and self._listed is None:
                 return "you may not list roles, so its rights are not known"
             if row.judge is None or row.finding(self._case(row, request)):

@@ -82,7 +82,7 @@ class Plan:
     """The new label for each namespace. None removes it."""
     close_registration: bool
     reports: tuple[Report, ...]
-    """StatusBoard. They are only written if they changed."""
+    """Statuses. They are only written if they changed."""
 
 
 def plan(
