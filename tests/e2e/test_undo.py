@@ -5,6 +5,8 @@ behind a volume that is on `Delete`.
 import json
 import re
 import shutil
+from functools import partial
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -147,18 +149,25 @@ def service(cluster, namespace, name, **spec):
 
 
 @pytest.mark.timeout(300)
-def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_path):
+def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_path, request):
     """What stands outside of the cluster, such as a load balancer, knows only the ports."""
     alice, name, other = (
         Person.at(cluster.paths, "alice", tmp_path),
         cluster.namespace("ledger"),
         cluster.namespace("other"),
     )
-    before = {each: service(cluster, name, each) for each in ("web", "port", "address", "both")}
-    port, address = (
-        {each: spec["ports"][0]["nodePort"] for each, spec in before.items()},
-        {k: v["clusterIP"] for k, v in before.items()},
+    # Kubernetes hands out the lowest addresses and ports last, so no other Service gets these.
+    lowest = ip_address(
+        cluster.api.get(path("services", "kubernetes", namespace="default"))["spec"]["clusterIP"]
     )
+    before = ("web", "port", "address", "both")
+    port = {each: 30001 + number for number, each in enumerate(before)}
+    address = {each: str(lowest + 1 + number) for number, each in enumerate(before)}
+    for namespace in (name, other):
+        services = path("services", namespace=namespace)
+        request.addfinalizer(partial(cluster.api.request, "DELETE", services))
+    for each in before:
+        service(cluster, name, each, port=port[each], clusterIP=address[each])
     delete(cluster, name)
     service(cluster, other, "port", port=port["port"])
     service(cluster, other, "address", clusterIP=address["address"])
