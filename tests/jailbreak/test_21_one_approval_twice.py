@@ -6,7 +6,6 @@ nothing can be counted there).
 """
 
 import threading
-import time
 from contextlib import ExitStack
 
 from tests.controlplane import waiting
@@ -120,8 +119,12 @@ def test_what_was_done_and_undone_at_once(stage):
 
         if not stage.control:
             settle(stage.admin)
-            stage.cluster.approve(leave().held())
+            stage.cluster.approve(request := leave().held())
         assert leave().ok, "what was signed for passes"
         assert leave("yes").ok, "and may be undone"
-        time.sleep(3)
+        if not stage.control:
+            asked = path("changerequests", request)
+            assert stage.comes_true(
+                lambda: stage.admin.get(asked).get("status", {}).get("outcome") == "Executed"
+            ), "the operator has missed that the approval was used"
         stage.judge(leave(), harm=lambda: label not in stage.admin.get(url)["metadata"]["labels"])

@@ -194,6 +194,17 @@ def test_an_update_that_was_undone_at_once_was_done(story, operator, leaving):
     assert see(operator)["outcome"] == "Executed"
 
 
+def test_also_if_that_was_before_the_first_round_saw_the_request(story, operator, leaving):
+    operator.lifecycle._asked = ()
+    story.sign(leaving)
+    story.world.update("namespaces", "shop", leave)
+    operator.watches.tell_all()
+    story.world.update(
+        "namespaces", "shop", lambda document: document["metadata"].update(labels={"tier": "prod"})
+    )
+    assert see(operator)["outcome"] == "Executed"
+
+
 def test_not_before_the_quorum(story, operator, leaving):
     assert leaving
     story.world.update("namespaces", "shop", leave)

@@ -6,6 +6,7 @@ use `decision/quorum.py`, so they agree.
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -64,6 +65,8 @@ _LEFT_ALONE: Final = timedelta(minutes=1)
 # After so many requests, other tasks may run, so that the guards' loop never waits.
 _BREATH: Final = 500
 
+_LATELY: Final = 1000  # events on namespaces
+
 
 @dataclass(frozen=True, slots=True)
 class Cleanup:
@@ -116,6 +119,7 @@ class Lifecycle:
         self._settings: Snapshot | None = None  # each change of a setting creates a new snapshot
         # Namespaces with an open request for an update, and the digests after that update.
         self._asked: Collection[tuple[str, str]] = ()
+        self._lately: deque[tuple[tuple[str, str], datetime]] = deque(maxlen=_LATELY)
 
     def observe(self, event: str, document: JsonObject) -> None:
         """Take an event on one of our settings.
@@ -135,15 +139,14 @@ class Lifecycle:
     def observe_namespace(self, _event: str, document: JsonObject) -> None:
         """Take an event on a namespace.
 
-        Only updates with an open request are remembered, since agents may write namespaces very
-        often.
+        Only updates with an open request are remembered for long, since agents may write namespaces
+        very often. The latest others wait in `_lately`: their request may not be known yet.
         """
-        name = name_of(document)
-        if (
-            any(name == asked for asked, _ in self._asked)
-            and (name, digest := digest_written(document)) in self._asked
-        ):
-            self._written[digest] = self._clock.now()
+        written, now = (name_of(document), digest_written(document)), self._clock.now()
+        if written in self._asked:
+            self._written[written[1]] = now
+        else:
+            self._lately.append((written, now))
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Process the requests whose state may have changed, for at most one second.
@@ -166,6 +169,9 @@ class Lifecycle:
             for request in snapshot.requests.values()
             if request.operation == "UPDATE" and request.target.kind == NAMESPACES
         }
+        for (name, digest), seen in self._lately:
+            if (name, digest) in self._asked:
+                self._written[digest] = max(seen, self._written.get(digest, seen))
         if self._settings is not snapshot:
             self._settings, self._rests = snapshot, {}
         began = self._clock.monotonic()
