@@ -3,10 +3,12 @@ open is told with its remedy.
 """
 
 import io
+import json
 from datetime import UTC, datetime
 
 import pytest
 
+from countersign.cli import doctor
 from countersign.cli.doctor import Finding, State, examine, show
 from countersign.cli.dry_deletion import NO_DEFAULT
 from countersign.workstation.kubectl import Kubectl, KubectlError
@@ -237,7 +239,9 @@ def test_a_direct_bypass_is_told_once_with_its_remedy():
     findings = examine(cluster(*agents, collector("/var/log")), NOW)
     said = "agent kiro, q can bypass Countersign: CanImpersonate everywhere: it may act as somebody else (impersonate). "
     assert [finding for finding in findings if finding.state is not State.OK] == [
-        Finding(State.CHECK, f"{said}Granted by ClusterRoleBinding/ops.", "take it away.")
+        Finding(
+            State.CHECK, f"{said}Granted by ClusterRoleBinding/ops.", "take it away.", bypass=True
+        )
     ]
     assert "no direct bypass" not in str(findings)
 
@@ -270,6 +274,7 @@ def test_what_the_operator_has_not_assessed_yet_is_not_known(conditions, generat
         State.CHECK,
         "agent new: Not known yet: the operator has not assessed it.",
         "run this again in a few seconds",
+        bypass=True,
     )
     assert unknown in findings
 
@@ -284,6 +289,7 @@ def test_rights_that_are_unknown_are_not_called_harmless():
             State.CHECK,
             "agent new: The operator cannot read roles.",
             "run this again in a few seconds",
+            bypass=True,
         )
         in findings
     )
@@ -526,3 +532,30 @@ def test_an_owner_that_no_value_can_allow_is_not_recommended():
         finding for finding in examine(cluster(owned), NOW) if "own namespaces" in finding.message
     ]
     assert (found.state, "namespaceOwners=" in found.remedy) == (State.CHECK, False)
+
+
+_OPEN = agent("kiro", IMPERSONATES, conditions=(GOOD, {"type": "Held", "status": "False"}))
+
+
+@pytest.mark.parametrize(
+    ("there", "codes", "summary"),
+    [
+        (cluster(agent("kiro", ENTERS_PODS)), [0, 0], "no direct bypass was found."),
+        (cluster(_OPEN), [0, 1], "see the 1 marked [bypass]."),
+        (cluster(agent("kiro", conditions=(GOOD,))), [0, 1], "see the 1 marked [bypass]."),
+        (cluster(lease("2026-11-22T20:00:00.000000Z")), [0, 1], "see the 1 marked [bypass]."),
+        (cluster(says=UNANSWERED), [1, 1], "start with the first FAILED line."),
+    ],
+    ids=["only indirect", "direct", "not assessed", "no operator", "not in force"],
+)
+def test_it_ends_with_a_summary_and_strict_fails_on_a_bypass(
+    monkeypatch, capsys, there, codes, summary
+):
+    monkeypatch.setattr(doctor, "examine", lambda *_: examine(there, NOW))
+    monkeypatch.setattr(doctor, "coverage", lambda: ())
+    assert [doctor.doctor_command(flags) for flags in ([], ["--strict"])] == codes
+    last = capsys.readouterr().out.splitlines()[-1]
+    assert last.startswith("Summary: ")
+    assert last.endswith(summary)
+    assert doctor.doctor_command(["--strict", "-o", "json"]) == codes[1]
+    assert json.loads(capsys.readouterr().out)["openBypasses"] == codes[1] - codes[0]

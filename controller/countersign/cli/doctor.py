@@ -5,8 +5,9 @@ doctor_setup.py.
 """
 
 import json
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -53,6 +54,7 @@ from countersign.workstation.terminal import Terminal, bold, green, red, yellow
 
 _EXAMPLES: Final = """\
   {program} doctor            check the cluster, for example after installing
+  {program} doctor --strict   in CI: also fail while an agent can bypass Countersign
   {program} doctor -o json    the same for a script, which can also read the exit status
 """
 _OPERATOR: Final = "--field-selector=metadata.name=countersign-operator"
@@ -76,34 +78,66 @@ _INDIRECT: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.di
 
 
 def doctor_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: protection is in force. 1: it is not, or that could not be proven."""
+    """Exit status 0: protection is in force. 1: it is not, or that could not be proven.
+
+    With `--strict`, an open bypass also gives 1.
+    """
     parser = command_parser(
         "doctor",
         "Check whether protection is in force, which problems are open, and what to do about them.",
         _EXAMPLES,
     )
     parser.add_argument("-o", "--output", choices=["json"], help="print the findings as JSON")
+    parser.add_argument(
+        "--strict",
+        action="store_true",
+        help="also exit with status 1 if a bypass is open, or could not be ruled out",
+    )
     options = parser.parse_args(arguments)
     findings = examine(kubectl_of(options), SystemClock().now())
-    findings += [Finding(State.CHECK if each.remedy else State.OK, *each) for each in coverage()]
+    findings += [
+        Finding(State.CHECK if each.remedy else State.OK, *each, bypass=bool(each.remedy))
+        for each in coverage()
+    ]
+    bypasses = sum(finding.bypass for finding in findings)
     in_force = all(finding.state is not State.FAILED for finding in findings)
     terminal = Terminal()
     if options.output:
         terminal.say(
             json.dumps(
-                {"inForce": in_force, "findings": [asdict(finding) for finding in findings]},
+                {
+                    "inForce": in_force,
+                    "openBypasses": bypasses,
+                    "findings": [asdict(finding) for finding in findings],
+                },
                 indent=2,
             )
         )
     else:
         show(findings, terminal)
-    return 0 if in_force else 1
+        terminal.say("")
+        terminal.say(bold("Summary: "), summary(findings))
+    return 0 if in_force and not (options.strict and bypasses) else 1
+
+
+def summary(findings: Sequence[Finding]) -> str:
+    count = Counter(finding.state for finding in findings)
+    counted = f"{count[State.OK]} OK, {count[State.CHECK]} to check, {count[State.FAILED]} failed."
+    if count[State.FAILED]:
+        return f"{counted} Protection is missing or not proven: start with the first FAILED line."
+    if bypasses := sum(finding.bypass for finding in findings):
+        return f"{counted} The dry run was denied, but agents may bypass Countersign: see the {bypasses} marked [bypass]."
+    return f"{counted} The dry run was denied, and no direct bypass was found."
 
 
 def show(findings: Iterable[Finding], terminal: Terminal) -> None:
     colour = {State.OK: green, State.CHECK: yellow, State.FAILED: red}
     for finding in findings:
-        terminal.say(colour[finding.state](f"{finding.state.upper():<8}"), finding.message)
+        terminal.say(
+            colour[finding.state](f"{finding.state.upper():<8}"),
+            finding.message,
+            yellow(" [bypass]" if finding.bypass else ""),
+        )
         for detail in finding.details:
             terminal.say(f"{'':<10}{detail}")
         if finding.remedy:
@@ -172,7 +206,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *_history(identities, store_of(own_namespace)),
         *_accounts(environments),
         *(
-            Finding(State.CHECK, *each)
+            Finding(State.CHECK, *each, bypass=True)
             for each in open_doors(service_accounts or (), environments, namespaces or ())
         ),
         check_log_collector(collectors, own_namespace),
@@ -257,9 +291,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
     for each in objects:
         name = name_of(each)
         if not _REPORTED[called] <= _reported(each).keys():
-            said.setdefault(
-                Finding(State.CHECK, "Not known yet: the operator has not assessed it.", _AGAIN), []
-            ).append(name)
+            unknown = "Not known yet: the operator has not assessed it."
+            said.setdefault(Finding(State.CHECK, unknown, _AGAIN, bypass=True), []).append(name)
         for condition in items(each, "status", "conditions"):
             kind, status, message = (text(condition, key) for key in ("type", "status", "message"))
             if (
@@ -272,7 +305,10 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
             else:
                 remedy = _REMEDIES.get(text(condition, "reason")) or _REMEDIES.get(kind, "")
                 finding = Finding(
-                    State.FAILED if kind == "InForce" else State.CHECK, message, remedy
+                    State.FAILED if kind == "InForce" else State.CHECK,
+                    message,
+                    remedy,
+                    bypass=kind == "Held",
                 )
             said.setdefault(finding, []).append(name)
         if text(each, "spec", "mode") == "Audit":
@@ -284,11 +320,7 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
             said.setdefault(audit, []).append(name)
     for finding, names in said.items():
         if called == "environment" or finding.state is not State.OK:
-            yield Finding(
-                finding.state,
-                f"{called} {listed(names, NAMED)}: {finding.message}",
-                finding.remedy,
-            )
+            yield replace(finding, message=f"{called} {listed(names, NAMED)}: {finding.message}")
 
 
 def _reported(each: JsonObject) -> dict[str, str]:
@@ -318,7 +350,10 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
     for sentence, names in direct.items():
         said, _, remedy = sentence.partition(" Remedy: ")
         yield Finding(
-            State.CHECK, f"agent {listed(names, NAMED)} can bypass Countersign: {said}", remedy
+            State.CHECK,
+            f"agent {listed(names, NAMED)} can bypass Countersign: {said}",
+            remedy,
+            bypass=True,
         )
     if identities and all(_reported(identity).get("Held") == "True" for identity in identities):
         more = (

@@ -40,6 +40,8 @@ class Finding:
     message: str
     remedy: str = ""
     details: tuple[str, ...] = ()
+    bypass: bool = False
+    """An agent can bypass Countersign this way, or that could not be ruled out. `--strict` fails."""
 
 
 def check_people(environments: Sequence[JsonObject]) -> Finding:
@@ -178,6 +180,7 @@ def check_operator(
             State.CHECK,
             said,
             f"kubectl -n {own_namespace} get pods; {MANUAL}operations.md#countersignnoleader",
+            bypass=True,  # only the operator assesses the agents' permissions
         )
 
 
