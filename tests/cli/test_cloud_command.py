@@ -17,6 +17,7 @@ import yaml
 from countersign.__main__ import main
 from countersign.cli.cloud import Tokens, run
 from countersign.kube.errors import CountersignError
+from countersign.workstation.aws import endpoint
 from countersign.workstation.cloud_accounts import open_doors
 from countersign.workstation.cloud_intent import intent_of
 from countersign.workstation.cloud_variables import login_variables
@@ -74,6 +75,8 @@ class Desk:
     def text(self, verb, url, file, *_):
         if verb == "config":
             return "https://proxy.example/k8s/one/"
+        if verb == "version":
+            return json.dumps({"clientVersion": {"gitVersion": "v1.33.4"}})
         if self.outage:
             raise self.outage
         assert url.startswith("--raw=/k8s/one/api/v1/")
@@ -342,3 +345,49 @@ def test_doctor_finds_open_doors(desk, annotation):
     assert "another role" in found("planner", {annotation: "x"})
     desk.story.change("protectedenvironments", "default", protectFrom="People")
     assert "not from all its cloud accounts" in found("app", {})
+
+
+def test_an_approval_is_for_one_workspace_folder_and_region(desk, monkeypatch):
+    assert desk.apply() == 0
+    for name, value in (("TF_WORKSPACE", "production"), ("AWS_REGION", "eu-north-1")):
+        monkeypatch.setenv(name, value)
+        assert desk.apply(lambda _: 77) == 77
+        assert value in desk.output.getvalue()
+        monkeypatch.delenv(name)
+    desk.folder /= "production"
+    desk.folder.mkdir()
+    desk.plan(STEPS)
+    assert desk.apply(lambda _: 77) == 77
+
+
+def test_a_plan_whose_key_is_in_the_cloud_is_read_as_the_planner(desk):
+    program = Path(desk.program)
+    needs_key = '[ -s "$AWS_WEB_IDENTITY_TOKEN_FILE" ] || { echo "Error: no key" >&2; exit 1; }'
+    program.write_text(program.read_text().replace("\n", f"\n{needs_key}\n", 1))
+    assert desk.apply() == 0
+    assert "destroy aws_db_instance.orders" in desk.output.getvalue()
+    desk.story.change("protectedenvironments", "cloud", cloudAccounts=[ENTRY])
+    with pytest.raises(CountersignError, match=r"Error: no key(?s:.*)#encrypted-plans"):
+        desk.apply()
+
+
+def test_only_the_commands_own_session_leaves_the_cache_of_the_aws_cli(desk, tmp_path):
+    cache = tmp_path / ".aws/cli/cache"
+    cache.mkdir(parents=True)
+    for name in ("agents.kiro", "alice"):
+        arn = f"arn:aws:sts::111122223333:assumed-role/deployer/{name}"
+        (cache / f"{name}.json").write_text(json.dumps({"AssumedRoleUser": {"Arn": arn}}))
+    assert desk.apply() == 0
+    assert [file.name for file in cache.iterdir()] == ["alice.json"]
+
+
+@pytest.mark.parametrize(
+    ("partition", "host"),
+    [
+        ("aws", "us-east-1.amazonaws.com"),
+        ("aws-cn", "cn-north-1.amazonaws.com.cn"),
+        ("aws-eusc", "eusc-de-east-1.amazonaws.eu"),
+    ],
+)
+def test_each_partition_has_its_token_service(partition, host):
+    assert endpoint({"AWS_ROLE_ARN": f"arn:{partition}:iam::1:role/a"}) == f"https://sts.{host}"

@@ -35,10 +35,11 @@ class Agents:
         self.told = io.StringIO()
         self.sent = folder / "sent"
         self.then = []
+        monkeypatch.setenv("HOME", str(folder))
         monkeypatch.setattr(module.time, "sleep", lambda _: self.then.pop(0)())
 
-    def wait(self, *names, progress=False, command=True):
-        script = f"echo sent >> {self.sent}; exit 7"
+    def wait(self, *names, progress=False, command=True, status=7):
+        script = f"echo sent >> {self.sent}; exit {status}"
         sent = ["sh", "-c", script] if command else []
         return wait(
             self.desk,
@@ -103,8 +104,41 @@ def test_started_again_it_goes_on(agent):
     agent.desk.set_status(
         PAYMENTS, outcome="Executed", message="bob signed. Approved and executed."
     )
-    assert agent.wait() == 0
+    assert agent.wait() == 1
     assert agent.times_sent == 1
+
+
+def test_a_command_that_is_not_sent_is_no_success(agent):
+    """As when a denial names the request for another change."""
+    agent.desk.set_status(PAYMENTS, outcome="Executed", message="Approved and executed.")
+    assert (agent.wait(status=0), agent.times_sent) == (1, 0)
+    assert "The command was not sent" in agent.told.getvalue()
+    assert agent.wait(command=False) == 0
+
+
+def _with_new_uid(agent, monkeypatch):
+    read = agent.desk.read
+
+    def replaced(*arguments):
+        found = read(*arguments)
+        return found | {"metadata": found["metadata"] | {"uid": "a week later"}}
+
+    monkeypatch.setattr(agent.desk, "read", replaced)
+
+
+def test_a_successful_command_is_sent_once_for_each_uid(agent, monkeypatch):
+    agent.decide()
+    assert [agent.wait(status=0), agent.wait(status=0), agent.times_sent] == [0, 1, 1]
+    assert "already succeeded for this change request" in agent.told.getvalue()
+    _with_new_uid(agent, monkeypatch)
+    assert (agent.wait(status=0), agent.times_sent) == (0, 2)
+
+
+def test_a_request_that_is_replaced_during_the_wait_ends_it(agent, monkeypatch):
+    agent.then = [lambda: agent.decide() or _with_new_uid(agent, monkeypatch)]
+    with pytest.raises(CountersignError, match="a new change request has its name"):
+        agent.wait()
+    assert agent.times_sent == 0
 
 
 def test_an_outage_of_the_cluster_does_not_end_it(agent, monkeypatch):

@@ -28,5 +28,7 @@ def test_people_decide_while_it_waits(cluster, tmp_path, agrees):
     ), ran.text
     there = cluster.api.request("GET", path("namespaces", namespace))
     assert (there.ok and "deletionTimestamp" not in there.body["metadata"]) is not agrees
-    again = kiro.run(f"kubectl countersign wait {request} -- kubectl delete namespace {namespace}")
-    assert again.code == (0 if agrees else REJECTED), again.text
+    again = kiro.run(
+        f"kubectl countersign wait {request} -- kubectl delete namespace {namespace} --wait=false"
+    )
+    assert again.code == (1 if agrees else REJECTED), again.text

@@ -379,3 +379,46 @@ def test_a_restart_is_free_and_other_annotations_are_signed(story):
 def test_a_workload_without_an_account_runs_as_default(story):
     story.change("protectedenvironments", "cloud", cloudAccounts=[ENTRY | {"name": "default"}])
     assert send(story, workflow("")).reason is Reason.PENDING
+
+
+_SCOPE = {"workspace": "staging", "backend": "s3 bucket=state key=shop", "folder": "/infra"}
+
+
+@pytest.mark.parametrize(
+    ("intent", "digest", "last"),
+    [
+        (
+            Intent(plan_of(saved_plan(STEPS)), scope=_SCOPE),
+            "a566bba5f41166f25260743484bfbd811904285949a297b328b7e906c0614e57",
+            "replace aws_instance.web",
+        ),
+        (
+            Intent(
+                plan_of({"action_invocations": [{"address": "action.lambda.purge"}]}), scope=_SCOPE
+            ),
+            "6b404f61bf10854f9f6591a28ea3609ca479bb1e2a48d7650f3baebf8ab3a11d",
+            "invoke action.lambda.purge",
+        ),
+        (
+            Intent(command="make apply", scope=_SCOPE),
+            "d171b79ed294fa2b5840eb14ecc1945b058086056ef69b75bc2cc6d0a0d24f42",
+            "The approval is not bound to any saved plan or script that this command uses.",
+        ),
+    ],
+)
+def test_golden_vectors_with_a_scope(story, intent, digest, last):
+    """Signatures cannot be migrated: never change these."""
+    send(story, token(said=intent.annotation))
+    change = story.world.requests()[0].change
+    assert {f"{key}: {value}" for key, value in _SCOPE.items()} < set(change.lines)
+    assert change.lines[-1] == last
+    assert change.new == f"sha256:{digest}"
+
+
+@pytest.mark.parametrize(
+    "scope", ['"x"', '{"Plan": "no changes"}', '{"folder": "a\\nb"}', '{"folder": 1}']
+)
+def test_a_malformed_scope_opens_no_request(story, scope):
+    answer = send(story, token(said=f'{{"command": "x", "scope": {scope}}}'))
+    assert "cannot be read" in answer.message
+    assert not story.world.requests()

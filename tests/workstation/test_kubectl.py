@@ -146,3 +146,24 @@ def test_the_persons_defaults_for_kubectl_do_not_change_our_calls(
     monkeypatch.delenv("KUBERC", raising=False)
     assert Kubectl().text("get") == counts
     assert Kubectl().logged_in_by("agent").text("get") == "unset", "the agent's kubectl has them"
+
+
+@pytest.mark.parametrize(
+    ("server", "version", "path"),
+    [
+        ("https://rancher/k8s/clusters/c-abc/", "v1.33.4", "/k8s/clusters/c-abc/api"),
+        ("rancher:443/k8s/clusters/c-abc", "v1.32.1-eks-5d632ec", "/k8s/clusters/c-abc/api"),
+        ("https://rancher/k8s/clusters/c-abc", "v1.34.0", "/api"),
+        ("https://cluster:6443", "v1.33.4", "/api"),
+    ],
+)
+def test_the_servers_path_is_added_only_where_kubectl_drops_it(
+    tmp_path, monkeypatch, server, version, path
+):
+    script = f"""case $1 in
+        config) echo {server};;
+        version) echo '{{"clientVersion": {{"gitVersion": "{version}"}}}}';;
+        *) echo "[\\"$2\\"]";;
+    esac"""
+    install(tmp_path, monkeypatch, script)
+    assert Kubectl().raw("get", "/api") == [f"--raw={path}"]

@@ -8,21 +8,21 @@ import os
 import re
 import sys
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from functools import cached_property
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
-from urllib.parse import urlsplit
 
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.wait import wait_command
-from countersign.kube.document import items, name_of, text
+from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
 from countersign.resources.cloud import TOKEN, Cloud, CloudAccount, cloud_of
-from countersign.resources.intent import ANNOTATION_INTENT
+from countersign.resources.intent import ANNOTATION_INTENT, Intent
 from countersign.resources.names import ANNOTATION_REASON, GROUP
 from countersign.workstation import child
 from countersign.workstation.arguments import (
@@ -38,7 +38,7 @@ from countersign.workstation.cloud_variables import (
     other_logins,
     without_logins,
 )
-from countersign.workstation.kubectl import Cluster, KubectlError, list_all, username_of
+from countersign.workstation.kubectl import Cluster, KubectlError, list_all, raw_prefix, username_of
 from countersign.workstation.once import once
 from countersign.workstation.program_name import program
 from countersign.workstation.terminal import Terminal
@@ -118,51 +118,117 @@ def run(
     """
     from countersign.rules.cloud import login  # noqa: PLC0415  # `--help` does without the rules and TLS
     from countersign.workstation import aws  # noqa: PLC0415  # as above
-    from countersign.workstation.cloud_intent import intent_of  # noqa: PLC0415  # as above
 
-    entries, environment = _entries(cluster, name), without_logins(os.environ, folder)
+    started = time.time()
+    registered, environment = _registered(cluster, name), without_logins(os.environ, folder)
+    entries = _entries(registered, name)
     account = max(entries, key=lambda each: each.session)
-    intent = None if account.unsigned else intent_of(command, environment)
+    read_intent = partial(
+        _read_intent,
+        command,
+        environment,
+        _planners(cluster, registered, account, folder, terminal),
+    )
+    intent = None if account.unsigned else read_intent()
     tokens = Tokens(cluster, account, folder, terminal)
     tokens.prepare({ANNOTATION_INTENT: intent.annotation} if intent else {})
-    request = tokens.first(login(entries, account.audience, intent).new if intent else "")
+    # A webhook from before `scope` computes the digest without it.
+    forms = [intent, replace(intent, scope={})] if intent else []
+    request = tokens.first([login(entries, account.audience, each).new for each in forms])
 
     def start() -> int:
-        if request and (status := wait(request)):
+        if request and (status := wait(name_of(request))):
             terminal.say(
                 "The command was not started. Tell the person you work for, and do not try another way."
             )
             return status
         if request:
             tokens.signed()
-        if intent and intent != intent_of(command, environment):
+        if intent and intent != read_intent():
             raise CountersignError(
-                "The plan has another list now, so nothing was started. To ask for the new list, run the same line again."
+                "The plan has another list or another state now, so nothing was started. To ask for the new one, run the same line again."
             )
         environment.update(login_variables(account, folder, username_of(cluster)))
         if left_out := other_logins(os.environ):
             terminal.say(f"The command does not get your {', '.join(left_out)}.")
-        if (cloud := cloud_of(account.role)) is Cloud.AWS:
-            terminal.say(f"AWS sees {aws.identity(account, environment)}")
-        else:
-            terminal.say(f"The login is for {account.role}. {cloud} was not asked to confirm that.")
-        return child.run(command, environment, tokens.renew, _RENEW)
+        with ExitStack() as cleanup:
+            if (cloud := cloud_of(account.role)) is Cloud.AWS:
+                arn = aws.identity(account, environment)
+                cleanup.callback(aws.delete_cached_sessions, arn)
+                terminal.say(f"AWS sees {arn}")
+            else:
+                terminal.say(
+                    f"The login is for {account.role}. {cloud} was not asked to confirm that."
+                )
+            return child.run(command, environment, tokens.renew, _RENEW)
 
-    return once([request, str(Path.cwd()), *command], start, terminal.say) if request else start()
+    if request is None:
+        return start()
+    return once([uid_of(request), str(Path.cwd()), *command], start, terminal.say, started)
 
 
-def _entries(cluster: Cluster, name: str) -> list[CloudAccount]:
-    """What the environments say about one account.
+def _planners(
+    cluster: Cluster,
+    registered: Sequence[CloudAccount],
+    account: CloudAccount,
+    folder: Path,
+    terminal: Terminal,
+) -> list["Tokens"]:
+    """The accounts beside this one that need no approval."""
+    signed = {str(each) for each in registered if not each.unsigned}
+    return [
+        Tokens(cluster, each, folder / f"planner-{each.name}", terminal)
+        for each in registered
+        if str(each) not in signed
+        and (each.namespace, cloud_of(each.role)) == (account.namespace, cloud_of(account.role))
+    ]
 
-    As in the webhook, entries that need signatures win. Raises CountersignError.
+
+def _read_intent(
+    command: Sequence[str], environment: Mapping[str, str], planners: Sequence["Tokens"]
+) -> Intent:
+    """OpenTofu asks its key provider, such as AWS KMS, before it reads a plan. So a plan that
+    cannot be read without credentials is tried with those of each planner.
+
+    Raises CountersignError.
     """
+    from countersign.workstation.cloud_intent import UnreadablePlanError, intent_of  # noqa: PLC0415  # as in `run`
+
+    try:
+        return intent_of(command, environment)
+    except UnreadablePlanError as error:
+        failure = error
+    for planner in planners:
+        planner.folder.mkdir(exist_ok=True)
+        planner.prepare({})
+        try:
+            planner.first([])
+        except CountersignError:  # the caller may not use this account
+            continue
+        variables = login_variables(planner.account, planner.folder, username_of(planner.cluster))
+        try:
+            return intent_of(command, {**environment, **variables})
+        except UnreadablePlanError as error:
+            failure = error
+    raise failure
+
+
+def _registered(cluster: Cluster, name: str) -> list[CloudAccount]:
+    """The cloud accounts of all environments. Raises CountersignError."""
     from countersign.resources.schema import parse_environment  # noqa: PLC0415  # as in `run`
 
     try:
         environments = list_all(cluster, f"protectedenvironments.{GROUP}")
     except KubectlError as error:
         raise (_not_permitted(name) if error.not_permitted else error) from None
-    known = [account for each in environments for account in parse_environment(each).cloud_accounts]
+    return [account for each in environments for account in parse_environment(each).cloud_accounts]
+
+
+def _entries(known: Sequence[CloudAccount], name: str) -> list[CloudAccount]:
+    """What the environments say about one account.
+
+    As in the webhook, entries that need signatures win. Raises CountersignError.
+    """
     found = [each for each in known if name.lower() in (each.name, str(each))]
     if not found:
         raise CountersignError(
@@ -205,10 +271,10 @@ class Tokens:
         }
         (self.folder / "request.json").write_text(json.dumps(asked), encoding="ascii")
 
-    def first(self, digest: str) -> str:
-        """The change request to wait for; "" if a token came.
+    def first(self, digests: Sequence[str]) -> JsonObject | None:
+        """The change request to wait for; None if a token came.
 
-        `digest`: that of ours, since a refusal may name others. Raises CountersignError.
+        `digests`: those that ours may have, since a refusal may name others. Raises CountersignError.
         """
         try:
             self._fetch(self.cluster)
@@ -219,20 +285,20 @@ class Tokens:
                 self.cluster.read("get", CHANGE_REQUESTS, name)
                 for name in dict.fromkeys(_REQUEST.findall(error.answer))
             )
-            request = next(
-                (each for each in named if text(each, "spec", "change", "new") == digest), None
+            request: JsonObject | None = next(
+                (each for each in named if text(each, "spec", "change", "new") in digests), None
             )
             if request is None:
                 raise
         else:
-            return ""
+            return None
         name = name_of(request)
         self.terminal.say(
             f"This login needs human signatures: {name}. Give this name to the person you work for. Reviewers read:"
         )
         for line in items(request, "spec", "change", "lines"):
             self.terminal.say(f"  {line}")
-        return name
+        return request
 
     def signed(self) -> None:
         """Raises KubectlError."""
@@ -289,11 +355,4 @@ class Tokens:
 
     @cached_property
     def _prefix(self) -> str:
-        """`--raw` drops the path of the server's address, which proxies such as Rancher need."""
-        try:
-            server = self.cluster.text(
-                "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}"
-            )
-        except KubectlError:  # a pod has no kubeconfig
-            return ""
-        return urlsplit(server).path.rstrip("/") if "://" in server else ""
+        return raw_prefix(self.cluster)

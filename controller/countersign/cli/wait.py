@@ -10,13 +10,12 @@ import re
 import sys
 import time
 from collections.abc import Sequence
-from functools import partial
 from typing import Final
 
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.resources.names import OUTDATED
@@ -42,7 +41,8 @@ _EXAMPLES: Final = """\
   {program} wait delete-namespace-shop-3f9a1c2e -- kubectl delete namespace shop
   {program} wait delete-namespace-shop-3f9a1c2e       only wait
 
-Exit status: the command's; 75 if the request ended unsigned, 77 if a human rejected it. Interrupted? Run the same line again."""
+Exit status: the command's; 75 if the request ended unsigned, 77 if a human rejected it;
+1 if the command was not sent because it has succeeded before, or the change is already made. Interrupted? Run the same line again."""
 
 
 def wait_command(arguments: Sequence[str]) -> int:
@@ -63,17 +63,14 @@ def wait_command(arguments: Sequence[str]) -> int:
         ask_for_dashes(parser, own, others[0])
     parser.parse_args(own)  # refuses unknown flags
     names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
-    terminal = Terminal(sys.stderr)
-    work = partial(
-        wait,
+    return wait(
         kubectl_of(options),
         names,
         command,
-        terminal,
+        Terminal(sys.stderr),
         SystemClock(),
         progress=sys.stderr.isatty(),
     )
-    return once([*sorted(names), "--", *command], work, terminal.say) if command else work()
 
 
 def wait(
@@ -89,8 +86,22 @@ def wait(
 
     Raises CountersignError, without having sent the command.
     """
-    path = child.program(command[0]) if command else ""
-    requests = _decided(cluster, names, terminal, clock, progress=progress)
+    started = time.time()
+    found = [child.program(command[0]), *command[1:]] if command else []
+    requests = _read(cluster, names)
+
+    def work() -> int:
+        return _send(
+            _decided(cluster, requests, terminal, clock, progress=progress), found, terminal
+        )
+
+    # A name returns once its request is deleted; a UID never does.
+    job = [*sorted(map(uid_of, requests)), "--", *command]
+    return once(job, work, terminal.say, started) if command else work()
+
+
+def _send(requests: Sequence[JsonObject], command: Sequence[str], terminal: Terminal) -> int:
+    """Reports what people have decided, and runs the command if they have approved."""
     for request in requests:
         terminal.say(f"{name_of(request)}: {text(request, 'status', 'message')}")
     status = max(
@@ -107,30 +118,40 @@ def wait(
         return status
     if all(outcome_of(request) == Outcome.EXECUTED for request in requests):
         terminal.say(
-            "The change was already made, so the command is not sent again. If the first command was interrupted, check what is left to do."
+            "The command was not sent: the approved change was already made. "
+            "Check what is left to do. If your command is for another change, or was interrupted, run it by itself."
         )
-        return 0
-    return child.run([path, *command[1:]], os.environ, lambda: math.inf, math.inf)
+        return 1
+    return child.run(command, os.environ, lambda: math.inf, math.inf)
 
 
 def _decided(
-    cluster: Cluster, names: Sequence[str], terminal: Terminal, clock: Clock, *, progress: bool
+    cluster: Cluster,
+    requests: Sequence[JsonObject],
+    terminal: Terminal,
+    clock: Clock,
+    *,
+    progress: bool,
 ) -> Sequence[JsonObject]:
-    """The change requests, once people have decided on all, or one of them has failed.
+    """These change requests, once people have decided on all, or one of them has failed.
 
-    Raises KubectlError.
+    Raises CountersignError.
     """
-    requests: Sequence[JsonObject] = ()
+    names, uids = list(map(name_of, requests)), set(map(uid_of, requests))
     shown = ""
     while True:
         try:
             requests = _read(cluster, names)
             told = "\n".join(_progress(request) for request in requests if _waits(request))
         except KubectlError as error:
-            if not requests or error.not_found or _is_late(requests, clock):
+            if error.not_found or _is_late(requests, clock) or not any(map(_waits, requests)):
                 raise
             told = f"The cluster does not answer, so this goes on trying: {error}"
         else:
+            if other := next((each for each in requests if uid_of(each) not in uids), None):
+                raise CountersignError(
+                    f"{name_of(other)} was deleted, and a new change request has its name. To wait for the new one, run the same line again."
+                )
             if failed := [request for request in requests if _has_failed(request)]:
                 return failed
             if not told:

@@ -7,19 +7,21 @@ import json
 import re
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Final
 
 from countersign.resources.names import GROUP
 
 ANNOTATION_INTENT: Final = f"{GROUP}/intent"
 """On a TokenRequest."""
-LISTED: Final = ("destroy", "replace", "forget", "change")
+LISTED: Final = ("destroy", "replace", "forget", "invoke", "change")
 ACTIONS: Final = (*LISTED, "create")
 """The gravest first. What a plan creates is only counted."""
 MOST_LISTED: Final = 100
 LONGEST: Final = 480
 """Characters of an address or a command in a statement, where JSON's escapes count."""
+SCOPE: Final = ("workspace", "backend", "lineage", "folder", "settings", "plan files")
+"""What tells staging from production, in the order in which reviewers read it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,10 +43,13 @@ class Plan:
 class Intent:
     plan: Plan | None = None
     command: str = ""
+    scope: Mapping[str, str] = field(default_factory=dict)
+    """Where it acts, by the keys of SCOPE. Older plugins send none."""
 
     @property
     def annotation(self) -> str:
-        return json.dumps({"plan": asdict(self.plan)} if self.plan else {"command": self.command})
+        what = {"plan": asdict(self.plan)} if self.plan else {"command": self.command}
+        return json.dumps({**what, **({"scope": dict(self.scope)} if self.scope else {})})
 
 
 def parse_intent(annotation: str) -> Intent | None:
@@ -52,6 +57,11 @@ def parse_intent(annotation: str) -> Intent | None:
     try:
         document = json.loads(annotation) if annotation else {"command": ""}
     except (ValueError, RecursionError):
+        return None
+    scope = document.get("scope", {}) if isinstance(document, dict) else None
+    if not isinstance(scope, dict) or not all(
+        key in SCOPE and isinstance(value, str) and is_line(value) for key, value in scope.items()
+    ):
         return None
     match document:
         case {"plan": {"counts": dict(counts), "listed": list(listed), "digest": str(digest)}}:
@@ -65,12 +75,12 @@ def parse_intent(annotation: str) -> Intent | None:
             ][:MOST_LISTED]
             is_listed = len(listed) == len(gravest) and all(map(_is_entry, listed, gravest))
             return (
-                Intent(Plan(counts, tuple(map(tuple, listed)), digest))
+                Intent(Plan(counts, tuple(map(tuple, listed)), digest), scope=scope)
                 if is_listed and re.fullmatch("[0-9a-f]{64}", digest)
                 else None
             )
         case {"command": str(command)} if is_line(command):
-            return Intent(command=command)
+            return Intent(command=command, scope=scope)
         case _:
             return None
 

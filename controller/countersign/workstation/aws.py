@@ -3,8 +3,10 @@
 AssumeRoleWithWebIdentity needs no signed request, so no SDK.
 """
 
+import json
 import ssl
 from collections.abc import Mapping
+from contextlib import suppress
 from http.client import HTTPException
 from pathlib import Path
 from typing import Final
@@ -13,13 +15,24 @@ from urllib.parse import urlencode
 from urllib.request import urlopen
 from xml.etree import ElementTree as ET
 
+from countersign.kube.document import text
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
 from countersign.resources.cloud import CloudAccount
 from countersign.resources.names import MANUAL
 
 _SHORTEST, _LONGEST = 900, 43_200  # seconds of a session
-_HOMES: Final = {"aws-cn": "cn-north-1", "aws-us-gov": "us-gov-west-1"}
+_PARTITIONS: Final = {
+    "aws": ("us-east-1", "amazonaws.com"),
+    "aws-cn": ("cn-north-1", "amazonaws.com.cn"),
+    "aws-us-gov": ("us-gov-west-1", "amazonaws.com"),
+    "aws-eusc": ("eusc-de-east-1", "amazonaws.eu"),
+    "aws-iso": ("us-iso-east-1", "c2s.ic.gov"),
+    "aws-iso-b": ("us-isob-east-1", "sc2s.sgov.gov"),
+    "aws-iso-e": ("eu-isoe-west-1", "cloud.adc-e.uk"),
+    "aws-iso-f": ("us-isof-south-1", "csp.hci.ic.gov"),
+}
+"""The default region and the DNS suffix (botocore's partitions.json)."""
 _ARN: Final = ".//{*}AssumedRoleUser/{*}Arn"
 
 
@@ -43,11 +56,19 @@ def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
     return arn
 
 
+def delete_cached_sessions(arn: str) -> None:
+    """The AWS CLI saves each session's keys in the home folder, where they outlast the command."""
+    with suppress(OSError, RuntimeError):
+        for file in (Path.home() / ".aws/cli/cache").glob("*.json"):
+            with suppress(OSError, ValueError):
+                if text(json.loads(file.read_bytes()), "AssumedRoleUser", "Arn") == arn:
+                    file.unlink()
+
+
 def endpoint(environment: Mapping[str, str]) -> str:
-    region = environment.get("AWS_REGION") or _HOMES.get(
-        environment["AWS_ROLE_ARN"].split(":")[1], "us-east-1"
-    )
-    usual = f"https://sts.{region}.amazonaws.com{'.cn' if region.startswith('cn-') else ''}"
+    partition = environment["AWS_ROLE_ARN"].split(":")[1]
+    region, suffix = _PARTITIONS.get(partition, _PARTITIONS["aws"])
+    usual = f"https://sts.{environment.get('AWS_REGION') or region}.{suffix}"
     return environment.get("AWS_ENDPOINT_URL_STS") or environment.get("AWS_ENDPOINT_URL") or usual
 
 

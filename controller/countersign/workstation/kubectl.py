@@ -14,6 +14,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import cached_property
 from threading import Lock, Thread
 from typing import IO, TYPE_CHECKING, Any, Final, Protocol, cast
 
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 _PATIENCE: Final = 0.5  # seconds
 _AT_ONCE: Final = 16  # processes: a file may name hundreds of objects
+_KEEPS_PREFIX: Final = 34  # kubectl's minor version
 
 
 class KubectlError(CountersignError):
@@ -135,9 +137,12 @@ class Kubectl:
 
     def raw(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
-        return _parsed(
-            self._done((verb, f"--raw={path}", *body), json.dumps(document) if document else "")[0]
-        )
+        arguments = (verb, f"--raw={self._raw_prefix}{path}", *body)
+        return _parsed(self._done(arguments, json.dumps(document) if document else "")[0])
+
+    @cached_property
+    def _raw_prefix(self) -> str:
+        return raw_prefix(self)
 
     def text(self, *arguments: str) -> str:
         return self._done(arguments)[0]
@@ -181,7 +186,7 @@ class Kubectl:
         person has not seen. Several calls may run at once; the others wait until the first has
         logged in.
         """
-        if arguments[0] != "config":  # which asks no API server
+        if arguments[0] != "config" and "--client" not in arguments:  # these ask no API server
             with self._first:
                 if self._refused:
                     raise self._refused
@@ -296,6 +301,28 @@ def _content(file: str) -> bytes:
             return stream.read()
     except OSError:
         return b""
+
+
+def raw_prefix(cluster: Cluster) -> str:
+    """What must precede a path in `kubectl --raw`. Raises KubectlError.
+
+    Proxies such as Rancher have a path in the server's address. kubectl drops it up to 1.33, and
+    keeps it from 1.34 on (client-go, Request.RequestURI).
+    """
+    try:
+        server = cluster.text(
+            "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}"
+        )
+    except KubectlError:  # a pod has no kubeconfig
+        return ""
+    prefix = server.strip().rpartition("://")[2].partition("/")[2].rstrip("/")
+    if not prefix:
+        return ""
+    version = text(
+        _parsed(cluster.text("version", "--client", "--output=json")), "clientVersion", "gitVersion"
+    )
+    minor = re.match(r"v1\.(\d+)", version)
+    return f"/{prefix}" if minor and int(minor[1]) < _KEEPS_PREFIX else ""
 
 
 def username_of(cluster: Cluster) -> str:

@@ -5,6 +5,7 @@ An agent's tool may start a command again while the first still runs.
 
 import hashlib
 import json
+import os
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -14,10 +15,13 @@ from typing import IO, Final
 _PAUSE: Final = 0.5
 
 
-def once(job: Sequence[str], work: Callable[[], int], say: Callable[[str], None]) -> int:
-    """The exit status of `work`, here or in the process that was at it already.
+def once(
+    job: Sequence[str], work: Callable[[], int], say: Callable[[str], None], started: float
+) -> int:
+    """The exit status of `work`, here or in a process that was still at it at the time `started`.
 
-    If that one is killed, this one takes over.
+    If that one is killed, this one takes over. A job that has failed is done again. A job that has
+    succeeded earlier, or in another folder, is not: that gives status 1.
     """
     try:
         folder = Path.home() / ".kube" / "cache" / "countersign"
@@ -28,20 +32,38 @@ def once(job: Sequence[str], work: Callable[[], int], say: Callable[[str], None]
     except (OSError, RuntimeError):  # a container without a home that it can write
         return work()
     with file:
-        is_second = not _lock(file)
-        if is_second:
+        if not _lock(file):
             say("The same line is running already. This one waits for its result.")
             while not _lock(file):
                 time.sleep(_PAUSE)
         file.seek(0)
-        before = file.read()
-        if before == "0" or (is_second and before.isdecimal()):
-            say(f"The same line has ended with status {before}, so the command is not sent again.")
-            return int(before)
-        file.truncate(0)
-        status = work()
-        file.write(str(status))
-        return status
+        here = os.path.realpath(os.curdir)
+        match _result(file.read()):
+            case [int(status), float(ended), str(place)] if place == here and ended >= started:
+                say(
+                    f"The same line has ended with status {status}, so the command is not sent again."
+                )
+                return status
+            case [0, float(ended), str(place)]:
+                when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(ended))
+                say(
+                    f"The command was not sent: it already succeeded for this change request at {when}, in {place}. "
+                    "If you need it once more, run it by itself."
+                )
+                return 1
+            case _:
+                file.truncate(0)
+                result = work()
+                file.write(json.dumps([result, time.time(), here]))
+                return result
+
+
+def _result(stored: str) -> object:
+    """Status, end and folder of the last run; None if there was none, or if it was killed."""
+    try:
+        return json.loads(stored)
+    except ValueError:
+        return None
 
 
 def _lock(file: IO[str]) -> bool:
