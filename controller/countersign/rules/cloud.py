@@ -12,7 +12,7 @@ from countersign.kube.document import Json, JsonObject, items, mapping, strings,
 from countersign.kube.durations import render_duration
 from countersign.kube.terms import Term
 from countersign.resources.cloud import SKEW, TOKEN, CloudAccount
-from countersign.resources.intent import ACTIONS, ANNOTATION_INTENT, Intent, parse_intent
+from countersign.resources.intent import ACTIONS, ANNOTATION_INTENT, SCOPE, Intent, parse_intent
 from countersign.resources.names import GROUP
 from countersign.resources.types import Change
 from countersign.reviewing.cloud import LASTS
@@ -59,6 +59,7 @@ def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Cha
         "intent": {"counts": plan.counts, "listed": plan.listed, "digest": plan.digest}
         if plan
         else intent.command,
+        **({"scope": dict(intent.scope)} if intent.scope else {}),
     }
     parts = {
         "the signature": signature,
@@ -72,9 +73,11 @@ def login(entries: Sequence[CloudAccount], audience: str, intent: Intent) -> Cha
 
 
 def _told(intent: Intent) -> Iterator[str]:
+    scope = [f"{key}: {intent.scope[key]}" for key in SCOPE if key in intent.scope]
     if plan := intent.plan:
         yield f"Plan: {_counted(plan.counts) or 'no changes'}."
         yield f"This list comes from the agent's machine. {_ALL}"
+        yield from scope
         yield from (f"{action} {address}" for action, address in plan.listed)
         if plan.unlisted:
             yield f"Not listed: {_counted(plan.unlisted)}."
@@ -83,6 +86,11 @@ def _told(intent: Intent) -> Iterator[str]:
     yield f"This command comes from the agent's machine. {_ALL}" if intent.command else _ALL
     if intent.command:
         yield f"command: {intent.command}"
+    yield from scope
+    if "plan files" in intent.scope:
+        yield "The approval is bound to these files by their checksums. What they change is not listed here."
+    elif scope:
+        yield "The approval is not bound to any saved plan or script that this command uses."
 
 
 def _counted(counts: Mapping[str, int]) -> str:
