@@ -27,6 +27,7 @@ from countersign.workstation.agent_token import account_in, identity_of, not_you
 from countersign.workstation.arguments import command_parser, contexts_of, flags_of, kubectl_of
 from countersign.workstation.autorun import naming, tokens, wrapping
 from countersign.workstation.autorun.agents_files import kubeconfig_text, login_entry, managed_files
+from countersign.workstation.autorun.dependencies import check_lasting
 from countersign.workstation.autorun.places import (
     EXPORTS,
     KUBECONFIG,
@@ -178,6 +179,8 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
             f"None of these is here: {', '.join(tool.name for tool in TOOLS)}. Install one first. "
             f"For other tools, add --wrap-login: {PAGE}#other-tools"
         )
+    for warning in check_lasting(plugin(), record.kubeconfigs):
+        terminal.say(yellow(warning))
     for tool in tools:
         naming.put_in(plan, record, tool)
     clusters = [_contexts(cluster, record, options, terminal) for cluster in contexts_of(options)]

@@ -21,4 +21,6 @@ def home(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     for module in (coverage, places):
         monkeypatch.setattr(module, "MANAGED", tmp_path / "company")
+    monkeypatch.chdir(folder)
+    monkeypatch.setattr(coverage, "try_login", lambda _: "system:serviceaccount:agents:kiro")
     return folder

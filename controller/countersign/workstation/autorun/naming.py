@@ -13,6 +13,8 @@ def put_in(plan: Plan, record: Record, tool: Tool) -> None:
     """Raises CountersignError."""
     file = tool.file()
     before = plan.read(file)
+    if before is None and tool.hides(file):
+        return  # `coverage` names the remedy
     settings = Settings(file, before or "")
     values = [
         (keys, value, settings.get(keys))

@@ -1,15 +1,18 @@
 """Which coding tools on this machine log in as the agent, and which as the person.
 
-It reads their settings, and starts none.
+It reads their settings and tries the agent's credentials, but starts no tool.
 """
 
-from collections.abc import Iterator
+import re
+from collections.abc import Callable, Iterator
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
 from countersign.kube.document import text
 from countersign.kube.errors import CountersignError
 from countersign.workstation.autorun.credential import is_agent_login
+from countersign.workstation.autorun.overrides import overrides
 from countersign.workstation.autorun.places import (
     KUBECONFIG,
     MANAGED,
@@ -22,6 +25,7 @@ from countersign.workstation.autorun.plan import Plan, Record, content, recorded
 from countersign.workstation.autorun.settings import Settings
 from countersign.workstation.autorun.tools import CODEX, GEMINI, TOOLS, Tool, others_here
 from countersign.workstation.autorun.wrapping import Kubeconfigs, faults
+from countersign.workstation.kubectl import Kubectl, KubectlError, username_of
 from countersign.workstation.program_name import program
 
 
@@ -42,18 +46,20 @@ def coverage() -> Iterator[Coverage]:
         return
     yield from (Coverage(fault, _again(record)) for fault in (*broken, *spoiled))
     is_wrapped = bool(record.wrapped) and not broken
-    others = others_here()
+    others, trial = others_here(), cache(try_login)
     for tool in TOOLS:
         if tool is GEMINI and is_wrapped and tool.file().parent.is_dir():
             others.append(tool.name)  # its sign holds where its setting does not
+            yield from _gemini_servers(record)
         elif tool.file().parent.is_dir() and not spoiled:
             try:
-                yield _of(tool, record)
+                yield _of(tool, record, trial)
             except CountersignError as error:
                 yield Coverage(f"{tool.name}: not covered. {error}", _again(record))
     if is_wrapped:
         yield Coverage(
-            f"{', '.join(others) or 'Other tools'}: covered in the context {', '.join(record.wrapped)}, by the wrapped login."
+            f"{', '.join(others) or 'Other tools'}: the login is wrapped in the context {', '.join(record.wrapped)}. "
+            "Their commands and MCP servers were not tried: let each run `kubectl auth whoami`."
         )
         if record.unwrapped:
             yield Coverage(
@@ -130,8 +136,43 @@ def _named(tool: Tool) -> tuple[Settings, str]:
     return Settings(tool.file(), ""), ""
 
 
-def _of(tool: Tool, record: Record) -> Coverage:
+def try_login(kubeconfig: str) -> str:
+    """The username that the API server sees with this file. Raises KubectlError."""
+    try:
+        return username_of(Kubectl().logged_in_by(kubeconfig))
+    except KubectlError as error:
+        if error.not_permitted and (named := re.search('User "([^"]+)"', error.answer)):
+            return named[1]  # it has logged in, and may only not ask who it is
+        raise
+
+
+def _gemini_servers(record: Record) -> Iterator[Coverage]:
+    try:
+        if found := overrides(GEMINI):
+            yield _overridden(GEMINI, found, record)
+    except CountersignError as error:
+        yield Coverage(f"{GEMINI.name}: not covered. {error}", _again(record))
+
+
+def _overridden(tool: Tool, gaps: list[str], record: Record) -> Coverage:
+    return Coverage(
+        f"{tool.name}: not always covered: {'; '.join(gaps)}.",
+        f"remove these settings, or let them name {short(own_folder() / KUBECONFIG)}. "
+        f"Then run `{_again(record)}`: {PAGE}#what-is-covered",
+    )
+
+
+def _of(tool: Tool, record: Record, trial: Callable[[str], str]) -> Coverage:
+    """Raises CountersignError."""
     settings, named = _named(tool)
+    edit = record.edits.get(str(tool.file()))
+    is_created = not tool.file().exists() or (edit is not None and edit.before is None)
+    if is_created and (hidden := tool.hides(tool.file())):
+        does = "hides" if tool.file().exists() else "would hide"
+        return Coverage(
+            f"{tool.name}: not covered, since {short(tool.file())} {does} {short(hidden)} from it.",
+            f"run `{program()} autorun --off`, copy what it needs into {short(tool.file())}, then run: {_again(record)}",
+        )
     if not is_agents(named):
         return Coverage(
             f"{tool.name}: not covered. Its commands {f'use {named}' if named else 'act as you'}.",
@@ -144,6 +185,19 @@ def _of(tool: Tool, record: Record) -> Coverage:
         )
     if tool is CODEX:  # a company's settings do not know the person's MCP servers
         settings = Settings(tool.file(), content(tool.file()) or "")
-    if gap := tool.gap(settings):
+    gap = tool.gap(settings)
+    if found := overrides(tool):
+        return _overridden(tool, [*found, *filter(None, [gap])], record)
+    if gap:
         return Coverage(f"{tool.name}: not always covered: {gap}.", f"{PAGE}#what-is-covered")
-    return Coverage(f"{tool.name}: covered. Its commands log in by {short(Path(named))}.")
+    try:
+        username = trial(named)
+    except KubectlError as error:
+        why = next(iter(re.findall("No login for .*", error.answer)), str(error))
+        return Coverage(
+            f"{tool.name}: no login, since {short(Path(named))} does not work: {why}",
+            _again(record),
+        )
+    return Coverage(
+        f"{tool.name}: covered. Its settings name only {short(Path(named))}, which logs in as {username}."
+    )

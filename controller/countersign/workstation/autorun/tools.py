@@ -41,6 +41,8 @@ class Tool:
     more: Callable[[Settings, Path], Values] = lambda _settings, _folder: {}
     managed: Mapping[str, Path] = field(default_factory=dict)
     """A company's settings, by `sys.platform`."""
+    hides: Callable[[Path], Path | None] = lambda _file: None
+    """The person's file that the tool no longer reads once its settings file exists."""
 
     def is_here(self) -> bool:
         return self.file().parent.is_dir() or bool(shutil.which(self.program))
@@ -127,12 +129,13 @@ def _codex_gap(settings: Settings) -> str:
         any(fnmatchcase(name, str(pattern).upper()) for pattern in only) for name in _VARIABLES
     ):
         return f'include_only in {short(settings.file)} lacks "KUBE*"'
-    left = [
-        name
-        for name in _mcp_servers(settings)
-        if not is_agents(str(settings.get(("mcp_servers", name, "env", "KUBECONFIG"))))
-    ]
-    return f"its MCP server {', '.join(left)} has your login" if left else ""
+    return ""
+
+
+def _gemini_hides(file: Path) -> Path | None:
+    """Gemini CLI loads only the first file of variables that it finds, and ours comes first."""
+    other = file.parent.parent / ".env"
+    return other if other.is_file() else None
 
 
 CLAUDE: Final[Tool] = Tool(
@@ -164,8 +167,9 @@ GEMINI: Final = Tool(
     lambda: _folder("GEMINI_CLI_HOME", "") / ".gemini/.env",
     (),
     lambda _settings: (
-        "it has your login where your shell sets KUBECONFIG, and in projects with their own .env"
+        "it has your login where your shell sets KUBECONFIG, in folders that you have not trusted, and in or below projects with their own .env"
     ),
+    hides=_gemini_hides,
 )
 TOOLS: Final = (CLAUDE, CODEX, GEMINI)
 
