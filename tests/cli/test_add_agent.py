@@ -6,7 +6,8 @@ import pytest
 
 from countersign.__main__ import main
 from countersign.cli import add_agent
-from countersign.cli.add_agent import logins_of
+from countersign.cli.add_agent import logins_of, people_in
+from countersign.kube.errors import CountersignError
 from countersign.resources.schema import parse_agent_identity
 from countersign.resources.types import Subject, SubjectKind
 from countersign.workstation import additions
@@ -171,3 +172,40 @@ def test_logins_that_a_group_marks(capsys):
         }
     ]
     assert [each["name"] for each in binding["subjects"]] == ["system:authenticated"]
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        "Email\nfrank@example.com\nerin@example.com",
+        '"mail"\n"frank@example.com"\n"erin@example.com"',
+        "userPrincipalName,\nfrank@example.com,\n,\nerin@example.com;",
+        "frank@example.com # team a, on call\n'erin@example.com'\t# b",
+        "frank@example.com\u200b\n\ufefferin@example.com\u00a0",
+        "users:\n- frank@example.com\n- \u201cerin@example.com\u201d",
+    ],
+)
+def test_a_list_of_people_as_programs_export_it(tmp_path, written):
+    (tmp_path / "people").write_text(written, encoding="utf-8")
+    assert people_in(str(tmp_path / "people")) == ["frank@example.com", "erin@example.com"]
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        "frank@example.com erin@example.com",
+        "Adresse des Kontos\nfrank@example.com",
+        '"frank',
+        "Email",
+    ],
+)
+def test_a_list_that_could_be_misread_is_denied(tmp_path, written):
+    (tmp_path / "people").write_text(written)
+    with pytest.raises(CountersignError):
+        people_in(str(tmp_path / "people"))
+
+
+def test_usernames_keep_their_inner_characters(tmp_path):
+    names = ["https://issuer.example#frank", "Erin O'Neil", "admin"]
+    (tmp_path / "people").write_text("\n".join(names))
+    assert people_in(str(tmp_path / "people")) == names

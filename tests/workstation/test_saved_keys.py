@@ -39,3 +39,8 @@ def test_a_long_header_of_putty_s():
 def test_a_broken_one_of_putty_s_stays_as_it_is(data):
     saved = ["---- BEGIN SSH2 PUBLIC KEY ----", data, "---- END SSH2 PUBLIC KEY ----"]
     assert key_lines("\n".join(saved).encode()) == [line for line in saved if line]
+
+
+def test_spaces_that_a_chat_has_inserted_do_not_break_a_key():
+    pasted = "\u200bssh-ed25519\u00a0AAAA\u00adC3\u202fdana@laptop\u200e"
+    assert key_lines(pasted.encode()) == ["ssh-ed25519 AAAAC3 dana@laptop"]

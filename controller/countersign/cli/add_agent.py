@@ -5,6 +5,7 @@ It can also register an agent for each person in a file, or for all logins with 
 
 import argparse
 import re
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -24,6 +25,7 @@ from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster, list_all, username_of
 from countersign.workstation.resource_names import agent_name, namespace_name
 from countersign.workstation.saved_keys import key_lines
+from countersign.workstation.terminal import Terminal
 
 _EXAMPLES: Final = """\
   {program} add agent kiro                               an account, its identity, and its rights
@@ -34,11 +36,17 @@ _EXAMPLES: Final = """\
   {program} add agent bot --account ci/bot --sponsor bob an account that exists, and keeps its rights"""
 
 _PEOPLE: Final = "one username a line, as `kubectl auth whoami` shows it to that person"
-_NO_USERNAME: Final = re.compile("[,;<>\\t\N{REPLACEMENT CHARACTER}]")
+_NO_USERNAME: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@\\S+ ')
 """Characters that no username has.
 
 A table, an address book or a file in another encoding has them.
 """
+_HEADER: Final = re.compile(
+    r"((primary|work|user)[-_ ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
+    r"([-_ ]?address(es)?|s)?:?",
+    re.IGNORECASE,
+)
+"""What spreadsheets and directories call such a column."""
 
 
 def agent_command(arguments: Sequence[str]) -> int:
@@ -181,10 +189,32 @@ def people_in(file: str) -> list[str]:
         raise CountersignError(
             f"{file} cannot be read: {getattr(error, 'strerror', None) or error}."
         ) from None
-    if wrong := next((line for line in lines if _NO_USERNAME.search(line)), None):
-        raise CountersignError(
-            f"{file}: {wrong!a} is not a username. Write {_PEOPLE}, and save the file as UTF-8."
-        )
-    if not lines:
+    lines = [_first_cell(line) for line in lines]
+    if lines and _HEADER.fullmatch(lines[0]):
+        Terminal(sys.stderr).say(f"{file}: the first line, {lines.pop(0)!a}, is read as a header.")
+    for line in lines:
+        if (
+            _NO_USERNAME.search(line)
+            or not line.replace("\u200c", "").replace("\u200d", "").isprintable()
+        ):
+            raise CountersignError(
+                f"{file}: {line!a} is not a username. Write {_PEOPLE}, and save the file as UTF-8."
+            )
+    if not any(lines):
         raise CountersignError(f"{file} contains no usernames. Write {_PEOPLE}.")
-    return lines
+    first, *others = people = list(filter(None, lines))
+    if "@" not in first and " " in first and others and all("@" in each for each in others):
+        raise CountersignError(
+            f"{file}: the first line, {first!a}, looks like a header. Remove it; if it is a username, move it down."
+        )
+    return people
+
+
+def _first_cell(line: str) -> str:
+    """Without a list's bullet, a trailing comment, empty cells and quotes.
+
+    A `#` inside a word stays, as in the username https://issuer#frank.
+    """
+    cell = re.sub(r"^[-*]\s+|\s+(#|//).*", "", line).rstrip(",; \t")
+    quoted = re.fullmatch("[\"'\u2018\u201c\u201e](.*)[\"'\u2019\u201c\u201d]", cell)
+    return quoted[1].strip() if quoted else cell

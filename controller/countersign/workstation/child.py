@@ -182,7 +182,12 @@ def program(name: str) -> str:
     """
     found = shutil.which(name)
     if found is None:
-        raise CountersignError(f"There is no program {name!a} in the PATH.")
+        raise CountersignError(
+            f"There is no program {name!a} in the PATH. If it is an alias or a function of your shell, "
+            f"give the path of the program that `type {name}` shows."
+            if Path(name).name == name
+            else f"There is no program {name!a}. Check the path, and that the file is executable (chmod +x)."
+        )
     return found
 
 

@@ -78,6 +78,11 @@ def keys_at(source: str) -> FoundKeys:
             refused.append(str(error))
         else:
             found.setdefault(key.blob, (" ".join(line.split()[2:]), key))
+    if not found and not refused and "://" in source:
+        raise CountersignError(
+            f"{source}: there is no public key in it. GitHub lists only authentication keys there; signing keys are at "
+            "https://api.github.com/users/USER/ssh_signing_keys. Give one as --keys 'KEY', or ask the person for their .pub file."
+        )
     if not found:
         raise CountersignError(
             f"{source}: {refused[0] if refused else 'there is no public key in it.'}"
@@ -87,8 +92,8 @@ def keys_at(source: str) -> FoundKeys:
 
 def _lines(source: str) -> list[str]:
     """Raises CountersignError if this cannot be a list of public keys."""
-    if re.match(r"\S+[ \t]+AAAA", source):
-        return [source]
+    if re.match(r"\s*\S+\s+AAAA", source):
+        return key_lines(source.encode(errors="replace"))
     saved = _fetched(source) if "://" in source else _read(source)
     if len(saved) > MOST_BYTES:
         raise CountersignError(

@@ -19,12 +19,21 @@ _RFC_4716: Final = re.compile(
 def key_lines(saved: bytes) -> list[str]:
     """Each key as a line `TYPE BASE64 [comment]`, and all other lines except comments."""
     encoding = "utf-16" if saved.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
-    written = "\n".join(map(str.strip, saved.decode(encoding, "replace").splitlines()))
+    written = "\n".join(map(str.strip, _plain(saved.decode(encoding, "replace")).splitlines()))
     return [
         line
         for line in _RFC_4716.sub(_as_line, written).splitlines()
         if line and not line.startswith("#")
     ]
+
+
+def _plain(pasted: str) -> str:
+    """Chats, wikis and mail programs insert no-break spaces and invisible characters.
+
+    Joiners stay, since Persian and Indic names need them.
+    """
+    visible = re.sub("[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]", "", pasted)
+    return re.sub("[\u00a0\u2000-\u200a\u202f\u205f\u3000]", " ", visible)
 
 
 def _as_line(found: re.Match[str]) -> str:

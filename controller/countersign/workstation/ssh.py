@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from countersign.kube.errors import CountersignError
+from countersign.resources.names import MANUAL
 from countersign.reviewing.printable import printable
 from countersign.workstation.saved_keys import MOST_BYTES, key_lines
 
@@ -215,11 +216,24 @@ def sign(statement: str, namespace: str, key: OwnKey) -> str:
         raise CountersignError(
             f"What you sign needs a temporary file: {error}. Free some space, or set TMPDIR to another folder."
         ) from None
+    if not signature and _lacks_signing(program):
+        raise CountersignError(
+            f"{program} is too old to sign, so nothing was sent. Install OpenSSH 8.2 or newer (`ssh -V` shows yours), "
+            f"or approve in the web UI: {MANUAL}page.md"
+        )
     if not signature:
         raise CountersignError(
             "ssh-keygen did not sign, so nothing was sent. Try again, or choose another key with --key FILE."
         )
     return signature
+
+
+def _lacks_signing(program: str) -> bool:
+    """Whether it rejects -Y, as before OpenSSH 8.1. Hardware keys need 8.2."""
+    done = subprocess.run(  # noqa: S603  # ssh-keygen by its full path, with arguments and no shell
+        [program, "-Y", "sign"], stdin=subprocess.DEVNULL, capture_output=True, check=False
+    )
+    return b"option -- Y" in done.stderr.replace(b"'", b"")
 
 
 def _signed_in(folder: Path, program: str, statement: str, namespace: str, key: OwnKey) -> str:
