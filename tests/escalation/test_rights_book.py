@@ -40,10 +40,8 @@ def test_events_change_what_is_known():
     watches.tell(bindings, "MODIFIED", binding("old", user("other"), namespace="web"))
     watches.tell(path_of("clusterrolebindings"), "ADDED", binding("new", user("new")))
     assert users(rights) == {"old", "other", "new"}
-    before = rights.version
     watches.tell(bindings, "DELETED", {"metadata": {"name": "old", "namespace": "shop"}})
     assert users(rights) == {"other", "new"}
-    assert rights.version != before
 
 
 def test_a_role_that_changes_and_goes():

@@ -276,10 +276,11 @@ def _is_same(known: Any, uid: str, resource_version: str) -> bool:
 def _with_namespace(
     known: Mapping[str, Namespace], name: str, live: Namespace | None
 ) -> Mapping[str, Namespace]:
-    others = (
-        {other: namespace for other, namespace in known.items() if other != name} if name else known
-    )
-    return {**others, name: live} if live is not None else others
+    namespaces = dict(known)
+    namespaces.pop(name, None)
+    if live is not None:
+        namespaces[name] = live
+    return namespaces
 
 
 def _overlay(

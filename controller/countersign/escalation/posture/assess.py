@@ -149,12 +149,23 @@ def user_of(namespace: str, name: str) -> UserInfo:
     return UserInfo(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups=account_groups(namespace))
 
 
-def _bearers(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
+def username_patterns(identity: AgentIdentity) -> tuple[str, ...]:
+    """Names and globs that match each username of `bearers`."""
+    return (_ANYBODY.username, *(_pattern(subject)[1] for subject in identity.subjects))
+
+
+def _pattern(subject: Subject) -> tuple[str, str]:
+    """The namespace of the subject's ServiceAccounts, if any, and its username or glob."""
     is_group = subject.kind is SubjectKind.GROUP
     of_accounts = is_group and subject.name.startswith(_ACCOUNTS_OF)
     namespace = subject.name.removeprefix(_ACCOUNTS_OF) if of_accounts else subject.namespace
     name = "*" if of_accounts else "countersign-posture" if is_group else subject.name
-    pattern = f"{SERVICE_ACCOUNT}{namespace}:{name}" if namespace else name
+    return namespace, f"{SERVICE_ACCOUNT}{namespace}:{name}" if namespace else name
+
+
+def _bearers(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
+    is_group = subject.kind is SubjectKind.GROUP
+    namespace, pattern = _pattern(subject)
     groups = {
         "system:authenticated",
         *subject.groups,

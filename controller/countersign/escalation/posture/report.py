@@ -1,7 +1,7 @@
 """Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events
 (docs/posture.md).
 
-It runs after each change of roles, bindings or identities, and once a minute, since other
+It runs after each change of identities or of their roles and bindings, and once a minute, since other
 authorizers do not announce changes.
 """
 
@@ -19,6 +19,7 @@ from countersign.alerts.status import StatusBoard
 from countersign.cluster_state.views import State
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
+from countersign.escalation.posture.agents_rbac import AgentsRbac
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import (
     BORROWED,
@@ -29,6 +30,7 @@ from countersign.escalation.posture.assess import (
     questions,
 )
 from countersign.escalation.posture.rbac import Rbac, RbacRequest
+from countersign.escalation.posture.rbac_view import RbacView
 from countersign.escalation.posture.rights_book import RightsBook
 from countersign.kube.api import ApiError, Clock
 from countersign.kube.document import JsonObject, items, text
@@ -90,7 +92,7 @@ class Postures:
         self._clock = clock
         self._terms = terms
         self._woken = asyncio.Event()
-        self._rbac: tuple[int, Rbac] | None = None
+        self._view = RbacView[AgentsRbac](rights, self.wake)
         self._asked: dict[str, _Asked] = {}
         self._assessed: dict[tuple[str, bool], tuple[object, Posture]] = {}
         self._shown: dict[str, Posture] = {}
@@ -120,7 +122,7 @@ class Postures:
         """Assesses every agent once. Raises CountersignError."""
         snapshot = self._state.snapshot()
         identities = tuple(snapshot.identities.values())  # copy: agents may change during a round
-        rbac = await self._built()
+        rbac = await self._rbac(identities)
         if rbac is None:
             await self._tell_unknown(identities)
             return
@@ -147,15 +149,12 @@ class Postures:
         asked = self._asked.get(identity.meta.name)
         return asked.at if asked else 0.0
 
-    async def _built(self) -> Rbac | None:
-        version = self._rights.version
-        if self._rbac is None or self._rbac[0] != version:
-            known = self._rights.known()
-            if known is None:
-                return None
-            # In a thread: guards are repaired in the same loop, and within a tenth of a second.
-            self._rbac = (version, await asyncio.to_thread(Rbac, *known))
-        return self._rbac[1]
+    async def _rbac(self, identities: Sequence[AgentIdentity]) -> Rbac | None:
+        index = await self._view.index(
+            {each.meta.name: each.subjects for each in identities},
+            lambda roles, bindings: AgentsRbac(roles, bindings, identities),
+        )
+        return index.rbac() if index else None
 
     async def _posture(self, identity: AgentIdentity, rbac: Rbac, terms: PostureTerms) -> Posture:
         """The posture of one agent. If the authorizers do not answer, only RBAC counts."""

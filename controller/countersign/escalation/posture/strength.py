@@ -185,6 +185,23 @@ class StrongRole:
     inside: Right | None
     leading: Right | None
 
+    def by(self, binding: Binding, *, near: bool) -> Right | None:
+        """What this binding of it gives. `near`: its namespace has a privileged account."""
+        if not binding.namespace:
+            return self.everywhere
+        return self.inside or (self.leading if near else None)
+
+
+Rank = tuple[bool, bool, int, Named, str, str]
+
+
+def rank(reason: Stronger, order: Mapping[Right, int]) -> Rank:
+    """Sorts reasons, the most severe first: permissions everywhere, then in another namespace, then
+    in the account's own. Names break ties, so that the order of events does not matter.
+    """
+    severity = bool(reason.where), not reason.reaches_out, order[reason.right]
+    return *severity, reason.account, reason.where, reason.binding.name
+
 
 @dataclass(slots=True)
 class _Search:
@@ -205,29 +222,19 @@ class _Search:
         if role is None:
             return
         near = binding.namespace in self.namespaces or ANY in self.namespaces
-        right = (
-            role.inside or (role.leading if near else None)
-            if binding.namespace
-            else role.everywhere
-        )
+        right = role.by(binding, near=near)
         if right is None:
             return
-        for account in _accounts(binding):
+        for account in accounts_of(binding):
             reason, known = (
                 Stronger(account, right, binding.namespace, binding),
                 self.found.get(account),
             )
-            if known is not None and self.rank(known) <= self.rank(reason):
+            if known is not None and rank(known, self.order) <= rank(reason, self.order):
                 continue
             if account not in BUILT_IN and not self._is_agent(account):
                 self.found[account] = reason
                 self.namespaces.add(account[0])
-
-    def rank(self, reason: Stronger) -> tuple[bool, bool, int]:
-        """The order of reasons, the gravest first: rights everywhere, then rights in another
-        namespace, then rights in the account's own namespace.
-        """
-        return bool(reason.where), not reason.reaches_out, self.order[reason.right]
 
     def _is_agent(self, account: Named) -> bool:
         namespace, name = account
@@ -242,9 +249,17 @@ def strength_for(
     environments: Collection[ProtectedEnvironment],
 ) -> Strength:
     """With the kinds and the cloud accounts that the environments list."""
-    listed = [kind for each in environments for kind in each.resources]
-    cloud = {account.namespace for each in environments for account in each.signed_accounts}
-    return strength(roles, bindings, Directory(identities, ()), listed, cloud)
+    return strength(roles, bindings, Directory(identities, ()), *listed_by(environments))
+
+
+def listed_by(
+    environments: Collection[ProtectedEnvironment],
+) -> tuple[frozenset[GroupResource], frozenset[str]]:
+    """The kinds that the environments list, and the namespaces of their cloud accounts."""
+    return (
+        frozenset(kind for each in environments for kind in each.resources),
+        frozenset(account.namespace for each in environments for account in each.signed_accounts),
+    )
 
 
 def strength(
@@ -274,14 +289,14 @@ def strength(
         before = len(search.namespaces)
         for binding in relevant:
             search.look(binding)
-    found = sorted(search.found.values(), key=lambda reason: (search.rank(reason), reason.account))
+    found = sorted(search.found.values(), key=lambda reason: rank(reason, search.order))
     namespaces = frozenset(search.namespaces)
     deep = frozenset({KUBE_SYSTEM, *(reason.account[0] for reason in found if reason.reaches_out)})
     bypassing = {
         account
         for binding in relevant
         if role_of(tuple(roles[binding.role]), DIRECT)
-        for account in _accounts(binding)
+        for account in accounts_of(binding)
     }
     return Strength(
         far=deep | {*cloud} | {namespace for namespace, _ in bypassing & search.found.keys()},
@@ -304,7 +319,7 @@ def strength(
     )
 
 
-@lru_cache(maxsize=16_384)
+@lru_cache(maxsize=1024)
 def role_of(rules: tuple[PolicyRule, ...], rights: tuple[Right, ...]) -> StrongRole | None:
     """None if the role gives none of the rights.
 
@@ -392,7 +407,7 @@ def _namespaces_of(subject: Subject) -> Collection[str]:
             )
 
 
-def _accounts(binding: Binding) -> Iterable[Named]:
+def accounts_of(binding: Binding) -> Iterable[Named]:
     """The accounts that a binding is for."""
     for user in binding.users:
         if user.startswith(SERVICE_ACCOUNT):

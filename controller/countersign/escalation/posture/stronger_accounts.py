@@ -1,15 +1,18 @@
 """The current list of accounts that are stronger than agents, for the guards and for people."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Final
 
+from countersign.decision.identify import Directory
 from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import user_of
 from countersign.escalation.posture.bypasses import Right
 from countersign.escalation.posture.rbac import ANY, RbacRequest
+from countersign.escalation.posture.rbac_view import RbacView
 from countersign.escalation.posture.rights_book import RightsBook
 from countersign.escalation.posture.strength import (
     DIRECT,
@@ -18,8 +21,9 @@ from countersign.escalation.posture.strength import (
     LEADING,
     USUAL,
     Strength,
-    strength_for,
+    listed_by,
 )
+from countersign.escalation.posture.strength_index import StrengthIndex
 from countersign.kube.api import ApiError
 from countersign.kube.errors import UnableError
 from countersign.resources.types import AgentIdentity, ProtectedEnvironment
@@ -33,42 +37,50 @@ UNREADABLE: Final = Strength(
 
 
 class Strengths:
-    """Computes the list again after each change of roles, bindings, identities or environments."""
+    """Follows roles, bindings, identities and environments.
 
-    def __init__(self, rights: RightsBook, our_namespace: str) -> None:
+    `changed` is called when a change of RBAC may have altered the list.
+    """
+
+    def __init__(
+        self, rights: RightsBook, our_namespace: str, changed: Callable[[], None] = lambda: None
+    ) -> None:
         self._rights = rights
         self._our_namespace = our_namespace
-        self._last: tuple[object, Strength] | None = None
+        self._view = RbacView[StrengthIndex](rights, changed)
+        self._last: Strength | None = None
 
     async def now(
         self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]
     ) -> Strength:
         """Raises UnableError until all roles and bindings have been listed once."""
-        key = (self._rights.version, tuple(identities), tuple(environments))
-        if self._last is not None and self._last[0] == key:
-            return self._last[1]
-        known = self._rights.known()
-        if known is None:
-            if self._last is not None:
-                return self._last[1]
-            if self._rights.fault:
-                return UNREADABLE
-            raise UnableError("Roles and bindings are still being listed.")
-        found = await asyncio.to_thread(strength_for, *known, identities, environments)
-        self._last = (key, found)
-        return found
+        listed = listed_by(environments)
+        index = await self._view.index(
+            ({each.meta.name: each.subjects for each in identities}, listed),
+            lambda roles, bindings: StrengthIndex(
+                roles, bindings, Directory(identities, ()), *listed
+            ),
+        )
+        if index is not None:
+            self._last = index.result()
+        if self._last is not None:
+            return self._last
+        if self._rights.fault:
+            return UNREADABLE
+        raise UnableError("Roles and bindings are still being listed.")
 
     def sentences(self) -> list[str]:
         """The sentences for the status of the environment `default`, the gravest first, without our
         own accounts.
         """
-        found = [
-            reason.sentence
-            for reason in (self._last[1].found if self._last else ())
+        found = (
+            reason
+            for reason in (self._last.found if self._last else ())
             if reason.account[0] != self._our_namespace
-        ]
-        more = len(found) - SHOWN
-        return [*found[:SHOWN], *([f"and {more} more"] if more > 0 else [])]
+        )
+        shown = [reason.sentence for reason in islice(found, SHOWN)]
+        more = sum(1 for _ in found)
+        return [*shown, *([f"and {more} more"] if more else [])]
 
 
 class LiveStrengths:
@@ -78,17 +90,20 @@ class LiveStrengths:
         self._rights = rights
         self._strengths = Strengths(rights, "")
         self._authorizers = authorizers
-        self._computing = asyncio.Lock()
 
     async def of(self, snapshot: Snapshot) -> Strength:
         """Raises UnableError."""
-        if self._rights.known() is None:
+        self._check_synced()
+        found = await self._strengths.now(
+            tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
+        )
+        self._check_synced()  # it may have waited, and `now` falls back on its last result
+        return found
+
+    def _check_synced(self) -> None:
+        if not self._rights.is_synced():
             raise UnableError(
                 f"roles and bindings are not known ({self._rights.fault or 'they are still being listed'})."
-            )
-        async with self._computing:
-            return await self._strengths.now(
-                tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
             )
 
     async def checked(self, known: Strength, namespace: str, name: str) -> Strength:
