@@ -6,11 +6,13 @@ from functools import cached_property
 from countersign.cluster_state.views import Look
 from countersign.decision.answer import Answer
 from countersign.decision.request import Operation, Request, UserInfo
+from countersign.escalation.posture.rights_book import RightsBook
 from countersign.escalation.posture.strength import AT_LEAST
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.operator import guards as compiling
 from countersign.webhook.door import Door
 from tests.support.objects import NOW, snapshot
+from tests.support.operator import HandWatches
 from tests.support.replicas import at_once
 
 SIGNABLE = "Waits for signatures: tell the person you work for."
@@ -64,7 +66,7 @@ class _Outside:
         return self.built.strength
 
     async def checked(self, *about):
-        return await LiveStrengths(None, self).checked(*about)
+        return await LiveStrengths(RightsBook(HandWatches()), self).checked(*about)
 
     async def allowed(self, user, asked):
         account = "/".join(user.username.split(":")[2:])

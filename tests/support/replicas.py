@@ -5,6 +5,7 @@ story.
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
+from copy import deepcopy
 from datetime import timedelta
 from typing import Any, TypeVar
 
@@ -16,13 +17,7 @@ from countersign.escalation.authorizer.authorize import Authorizing
 from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.rbac import Rbac, RbacRequest
-from countersign.escalation.posture.rbac_objects import (
-    BINDINGS,
-    ROLES,
-    parse_binding,
-    parse_role,
-    path_of,
-)
+from countersign.escalation.posture.rights_book import RightsBook
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
 from countersign.kube.errors import UnableError
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
@@ -83,28 +78,30 @@ class Told:
         return told
 
 
-class WorldRights:
-    """The `Rights` port: the roles and bindings of a world."""
+class WorldRights(RightsBook):
+    """The roles and bindings of a world. Instead of watching, it lists them whenever it is asked."""
 
     fault = ""
 
     def __init__(self, world: World) -> None:
         self.world = world
+        self._listeners: dict[str, Any] = {}
+        self._listed: dict[str, list[Json]] = {}
+        super().__init__(self)
 
-    @property
-    def version(self) -> int:
-        return self.world.latest
+    def follow(self, path: str, listener: Any) -> None:
+        self._listeners[path] = listener
 
-    def known(self) -> Any:
-        roles, bindings = (
-            [each for plural in kinds for each in self.world.within(path_of(plural))]
-            for kinds in (ROLES, BINDINGS)
-        )
-        return (
-            None
-            if self.fault
-            else (dict(map(parse_role, roles)), list(map(parse_binding, bindings)))
-        )
+    def check(self, paths: Any) -> None:
+        if self.fault:
+            raise UnableError(self.fault)
+        for path in paths:
+            before, now = self._listed.get(path, []), deepcopy(list(self.world.within(path)))
+            self._listed[path] = now
+            for event, documents, but in (("DELETED", before, now), ("ADDED", now, before)):
+                for document in documents:
+                    if document not in but:
+                        self._listeners[path](event, document)
 
     def allow(self, spec: Json) -> bool:
         """The answer to a SubjectAccessReview."""

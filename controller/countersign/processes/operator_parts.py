@@ -29,7 +29,6 @@ from countersign.decision.snapshot import Snapshot
 from countersign.escalation.authorizer.files import ConfigMapFiles
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import PostureTerms
-from countersign.escalation.posture.rbac_objects import COLLECTIONS as RBAC
 from countersign.escalation.posture.rbac_objects import path_of as rbac_path
 from countersign.escalation.posture.report import Postures, Told
 from countersign.escalation.posture.rights_book import RightsBook
@@ -331,10 +330,10 @@ def _escalation(base: _Base) -> tuple[Strengths, Postures]:
         base.clock,
         terms,
     )
-    for path in (path_of("agentidentities"), *map(rbac_path, RBAC)):
-        base.watches.follow(path, lambda *_: postures.wake())
-        base.watches.follow(path, lambda *_: base.urgent.set())
-    return Strengths(rights, settings.namespace), postures
+    base.watches.follow(path_of("agentidentities"), lambda *_: postures.wake())
+    # The chart's ClusterRole owns the admission policies.
+    base.watches.follow(rbac_path("clusterroles"), lambda *_: base.urgent.set())
+    return Strengths(rights, settings.namespace, base.urgent.set), postures
 
 
 def _authorizer_files(base: _Base) -> ConfigMapFiles:
