@@ -1,7 +1,8 @@
 """`make bench`: what a decision costs the webhook, what an agent waits for a refusal, how soon
 something new is in force, what everybody else pays.
 
-Without names of parts it measures all, and writes the figures into docs/performance.md.
+`python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster` and
+`tamper`, and writes the figures into docs/performance.md.
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
 all alike. CPU time is disturbed least.
 """
@@ -20,7 +21,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.bench import bystanders, in_force, memory, refusals, tamper
+from tests.bench import bystanders, in_force, large, memory, refusals, tamper
 from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_megabytes, server
 from tests.bench.reviews import Review, reviews
 from tests.bench.world import ENVIRONMENTS, IDENTITIES
@@ -29,6 +30,7 @@ from tests.controlplane.paths import ROOT
 from tests.docs.pages import rewritten
 
 ROUNDS, REVIEWS = 9, 200
+_BY_NAME = ("large-cluster", "tamper")  # they take long, and have their own tables in the docs
 
 
 def decisions() -> int:
@@ -100,18 +102,17 @@ def main(names: Sequence[str]) -> int:
         "in-force": in_force.main,
         "bystanders": bystanders.main,
         "memory": memory.main,
+        "large-namespace": large.namespace_main,
+        "large-cluster": large.cluster_main,
         "tamper": tamper.main,
     }
+    if unknown := [name for name in names if name not in known]:
+        raise BenchError(f"there is no part {unknown[0]}. The parts are: {', '.join(known)}")
     with redirect_stdout(Both()) as printed:
         print(
             f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}"
         )
-        missed = max(
-            [
-                known[name]()
-                for name in names or ("decisions", "refusals", "in-force", "memory", "bystanders")
-            ]
-        )
+        missed = max([known[name]() for name in names or known if names or name not in _BY_NAME])
     if not names:
         PAGE.write_text(written(PAGE.read_text(), printed.getvalue()))
     return missed

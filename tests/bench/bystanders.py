@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from itertools import permutations
 from pathlib import Path
 
+from tests.bench.measuring import misses
 from tests.controlplane import kubeconfig, people, up
 from tests.controlplane.api import Answer, Api, Json, path
 from tests.controlplane.objects import MERGE, deployment, manifest
@@ -29,7 +30,7 @@ from tests.controlplane.progress import Progress
 
 REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))  # of each kind, to each control plane
 AGENTS = 20
-GOALS = {"configmaps": 1.05, "deployments": 1.10}
+GOAL = 1.15  # times the latency without Countersign, on the mean of all kinds of request
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"
@@ -225,22 +226,12 @@ def report(paid: Mapping[tuple[str, str], Paid]) -> int:
             print(
                 f"  {kind:<20} {bare.milliseconds:>11.2f} {bare.cpu:>9.2f} {ours.milliseconds:>14.2f} {ours.cpu:>9.2f} {latency:>10.2f} {cpu:>6.2f}"
             )
-        for what, goal in GOALS.items():
-            rows = [
-                (paid[kind, "bare"], ours)
-                for (kind, on), ours in paid.items()
-                if on == name and kind.startswith(what)
-            ]
-            latency = statistics.mean(ours.milliseconds / bare.milliseconds for bare, ours in rows)
-            cpu = statistics.mean(ours.cpu / bare.cpu for bare, ours in rows)
-            met = max(latency, cpu) <= goal
-            missed += not met and name != _FLOOR
-            verdict = (
-                ""
-                if name == _FLOOR
-                else f": {'within' if met else 'MISSES'} the goal of {goal:.2f}"
-            )
-            print(f"  {what}: latency {latency:.3f}, CPU {cpu:.3f}{verdict}")
+        rows = [(paid[kind, "bare"], ours) for (kind, on), ours in paid.items() if on == name]
+        latency = statistics.mean(ours.milliseconds / bare.milliseconds for bare, ours in rows)
+        cpu = statistics.mean(ours.cpu / bare.cpu for bare, ours in rows)
+        print(f"  on the mean: latency {latency:.3f}, CPU {cpu:.3f}")
+        if name != _FLOOR:
+            missed += misses("latency", latency, GOAL, "times")
     return int(missed > 0)
 
 

@@ -70,3 +70,17 @@ def resident_megabytes(process: int) -> float:
     """With the pages of its libraries, which processes of one image share."""
     status = Path(f"/proc/{process}/status").read_text()
     return int(status.partition("VmRSS:")[2].split()[0]) / 1024
+
+
+def peak_megabytes(process: int) -> float:
+    """The most that was resident since the process started."""
+    status = Path(f"/proc/{process}/status").read_text()
+    return int(status.partition("VmHWM:")[2].split()[0]) / 1024
+
+
+def misses(what: str, value: float, goal: float, unit: str) -> bool:
+    """Prints the verdict on a goal."""
+    print(
+        f"  {what}: {value:.2f} {unit}, {'within' if value <= goal else 'MISSES'} the goal of {goal}"
+    )
+    return value > goal
