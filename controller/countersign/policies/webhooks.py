@@ -35,6 +35,7 @@ from countersign.policies.objects import (
     rules_for,
 )
 from countersign.policies.shards import Shard
+from countersign.policies.split import split
 from countersign.resources import levels
 from countersign.resources.guarded_kinds import (
     AUTOSCALERS,
@@ -79,7 +80,9 @@ def webhook_configuration(
     entries += [*_written(site, shards, environments), *rules] if shards else rules
     entries += _people(site, shards, environments)
     entries += [*_own(site, environments), _approvals(site), _heartbeat(site)]
-    return configuration(site, entries)
+    return configuration(
+        site, list(split(entries, site.namespace)) if site.split_webhooks else entries
+    )
 
 
 def entry(
