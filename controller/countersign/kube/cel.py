@@ -23,6 +23,8 @@ def literal(value: str) -> str:
 
     Raises ValueError for a lone surrogate, which is no text.
     """
+    if _PLAIN.issuperset(value):
+        return f'"{value}"'
     return '"' + "".join(char if char in _PLAIN else _escaped(char) for char in value) + '"'
 
 

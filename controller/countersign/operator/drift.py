@@ -31,6 +31,8 @@ class Drift:
         self._meter = meter
         self._memberships: dict[str, Membership] = {}
         self._settings: SeenSettings | None = None
+        self._done: object = None
+        """What the last round saw, if it finished."""
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Compare with the previous round, report, and remember.
@@ -39,6 +41,9 @@ class Drift:
         """
         settings = SeenSettings.of(snapshot)
         namespaces = tuple(snapshot.namespaces.values())
+        if self._done == (settings, namespaces):
+            return
+        self._done = None
         environments = tuple(settings.environments.values())
         memberships = {
             each.meta.uid: lost_protection.membership_of(each, environments) for each in namespaces
@@ -75,6 +80,7 @@ class Drift:
             namespaces,
             {uid: lost_protection.note(each, by_labels) for uid, each in memberships.items()},
         )
+        self._done = (settings, namespaces)
 
     async def _tell_weakened(self, one: Weakened) -> None:
         self._meter.weakened(one.plural)

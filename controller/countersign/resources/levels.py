@@ -26,7 +26,13 @@ def level_of(namespace: Namespace, environments: Iterable[ProtectedEnvironment])
 
     None if only agents are held back there, since the guards find agents by their names.
     """
-    covering = [each for each in environments if each.covers(namespace.meta.name, namespace.labels)]
+    covering = [
+        each
+        for each in environments
+        if each.protect_from is not _AGENTS and each.covers(namespace.meta.name, namespace.labels)
+    ]
+    if not covering:  # the usual case, and each round asks about each namespace
+        return None
     return _VALUES.get(
         (_strictest(each for each in covering if each.mode is Mode.ENFORCE), _strictest(covering))
     )
