@@ -30,6 +30,9 @@ policyJail: profile
 # After tampering with a guard, refuse agents all guarded changes until a second human signs (docs/breaking-glass.md).
 lockdownAfterTampering: false
 
+# Gives Countersign's namespace webhook entries of its own, for the upgrade check of DigitalOcean (docs/clusters.md).
+splitWebhooks: false
+
 # How long in advance people must announce an hour without signatures (docs/breaking-glass.md).
 glassAhead: 5m
 

@@ -44,7 +44,13 @@ UNREAD: Mapping[Process, frozenset[str]] = {
     "webhook": frozenset(
         {
             f"COUNTERSIGN_{name}"
-            for name in ("KEEP_ENDED", "OWN_CERTIFICATE", "POLICY_JAIL", "LOCKDOWN_AFTER_TAMPERING")
+            for name in (
+                "KEEP_ENDED",
+                "OWN_CERTIFICATE",
+                "POLICY_JAIL",
+                "SPLIT_WEBHOOKS",
+                "LOCKDOWN_AFTER_TAMPERING",
+            )
         }
     ),
 }

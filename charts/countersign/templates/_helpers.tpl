@@ -154,6 +154,8 @@ spec:
           value: {{ $root.Values.authorizer.folder | quote }}
         - name: COUNTERSIGN_POLICY_JAIL
           value: {{ or (eq $root.Values.policyJail "always") (and (eq $root.Values.policyJail "profile") (eq $root.Values.profile "hardened")) | quote }}
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
+          value: {{ $root.Values.splitWebhooks | default false | quote }}
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: {{ $root.Values.lockdownAfterTampering | quote }}
         - name: COUNTERSIGN_GLASS_AHEAD

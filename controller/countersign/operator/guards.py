@@ -87,6 +87,7 @@ class CompiledGuards:
         owners: tuple[str, ...] = (),
         profile: Profile = Profile.STANDARD,
         jail: bool = False,
+        split_webhooks: bool = False,
         unkept_secrets: bool = False,
         observed: Callable[[], Observed] = Observed,
     ) -> None:
@@ -99,6 +100,7 @@ class CompiledGuards:
         self._owners = owners
         self._profile = profile
         self._jail = jail
+        self._split_webhooks = split_webhooks
         self._unkept_secrets = unkept_secrets
         self._observed = observed
         self._last: tuple[object, tuple[Guard, ...], tuple[str, ...]] | None = None
@@ -139,6 +141,7 @@ class CompiledGuards:
             profile=self._profile,
             now=quarter(self._clock.now()) if self._profile is Profile.HARDENED else None,
             jail=self._jail,
+            split_webhooks=self._split_webhooks,
             unkept_secrets=self._unkept_secrets,
             observed=self._observed(),
             older_webhooks=older,

@@ -101,6 +101,8 @@ class Site:
     """Whether a webhook pod may answer that does not have the table of rules."""
     sleeps: bool = False
     """Whether Gardener runs the cluster, and may let it hibernate."""
+    split_webhooks: bool = False
+    """Whether our own namespace has webhook entries of its own (policies/split.py)."""
     unkept_secrets: bool = False
     """Whether the history leaves the contents of Secrets out."""
 

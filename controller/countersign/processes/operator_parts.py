@@ -281,6 +281,7 @@ def _guards(
         owners=settings.namespace_owners,
         profile=settings.profile,
         jail=settings.policy_jail,
+        split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
         observed=lambda: owners.observed,
         strength=strengths.now,

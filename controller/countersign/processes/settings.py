@@ -83,6 +83,7 @@ class Settings:
     authorizer_folder: str
     """Where the API server finds the authorizer's files, on its own host."""
     policy_jail: bool
+    split_webhooks: bool
     lockdown_after_tampering: bool
     glass_ahead: timedelta
     """How long in advance people must announce that they break the glass."""
@@ -163,6 +164,7 @@ def read(environment: Mapping[str, str], *, listen: str) -> Settings:
         "authorizer": value("AUTHORIZER", "false", _switch),
         "authorizer_folder": value("AUTHORIZER_FOLDER", "/etc/kubernetes/countersign", _folder),
         "policy_jail": value("POLICY_JAIL", "false", _switch),
+        "split_webhooks": value("SPLIT_WEBHOOKS", "false", _switch),
         "lockdown_after_tampering": value("LOCKDOWN_AFTER_TAMPERING", "false", _switch),
         "glass_ahead": value("GLASS_AHEAD", "5m", _positive),
         "history": value("HISTORY", "true", _switch),

@@ -12,6 +12,7 @@ from typing import Final
 from countersign.kube.cel import FALSE
 from countersign.kube.document import Json
 from countersign.policies.objects import API, CONFIGURATION, Guard, refusal
+from countersign.policies.split import joined
 from countersign.resources.names import GROUP, HEARTBEAT
 
 PREFIX: Final = "countersign-stand-in-"
@@ -23,7 +24,7 @@ _REFUSED: Final = (
 
 def stand_ins(configuration: Guard) -> Iterator[Guard]:
     """A policy and its binding for each entry that fails closed."""
-    for hook in configuration.body["webhooks"]:
+    for hook in joined(configuration.body["webhooks"]):
         entry = hook["name"].removesuffix(f".{GROUP}")
         if hook["failurePolicy"] == "Fail" and entry != HEARTBEAT:
             yield _made(configuration, "ValidatingAdmissionPolicy", entry, _spec(hook))
