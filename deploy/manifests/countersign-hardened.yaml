@@ -1265,6 +1265,8 @@ spec:
           value: "/etc/kubernetes/countersign"
         - name: COUNTERSIGN_POLICY_JAIL
           value: "true"
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
+          value: "false"
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD
@@ -1434,6 +1436,8 @@ spec:
           value: "/etc/kubernetes/countersign"
         - name: COUNTERSIGN_POLICY_JAIL
           value: "true"
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
+          value: "false"
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD

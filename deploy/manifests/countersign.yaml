@@ -1265,6 +1265,8 @@ spec:
           value: "/etc/kubernetes/countersign"
         - name: COUNTERSIGN_POLICY_JAIL
           value: "false"
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
+          value: "false"
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD
@@ -1433,6 +1435,8 @@ spec:
         - name: COUNTERSIGN_AUTHORIZER_FOLDER
           value: "/etc/kubernetes/countersign"
         - name: COUNTERSIGN_POLICY_JAIL
+          value: "false"
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
           value: "false"
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: "false"
