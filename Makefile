@@ -28,13 +28,13 @@ TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test up down logs demo bench docs recording
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test essential test-all test-kind up down logs demo bench docs recording
 
 help: ## This list
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
 	@echo "  up, down, e2e, jailbreak, test and demo take CLUSTER=local (the default) or CLUSTER=kind."
-	@echo "  KUBERNETES_BINARIES=download, build (compile them) or a folder: where kube-apiserver, etcd, kubectl and helm come from."
+	@echo "  KUBERNETES_BINARIES=download, conda (conda-forge), build (compile them) or a folder: where kube-apiserver, etcd, kubectl and helm come from."
 
 # The tests of a folder of the package are in the folder of tests with its name. Those of the chart and of the docs read all of either.
 CHANGED = { git diff --name-only HEAD~1; git ls-files --others --exclude-standard; } | \
@@ -108,7 +108,7 @@ unit: browser ## Everything that needs no cluster
 fuzz: venv ## Chance against the core and the readers; SECONDS=60 for all of them
 	$(PY) -m tests.fuzz --seconds $(SECONDS)
 
-# Downloaded or compiled, once: KUBERNETES_BINARIES.
+# Downloaded, installed from conda-forge, or compiled, once: KUBERNETES_BINARIES.
 control-plane: venv
 	@$(PY) -m tests.controlplane build
 
@@ -126,9 +126,18 @@ conformance: venv ## Kubernetes' own tests, with and without; CONFORMANCE='stand
 chaos: venv ## What breaks costs agents a retry and people nothing: kind, 3 nodes; CHAOS='frozen drain' for some of it
 	$(PY) -m tests.chaos $(CHAOS)
 
-test: SECONDS := 20
-test: lint types imports unit fuzz control-plane ## All of the above, as CI does: what is quick comes first, and the first failure ends it
+# What is quick comes first, and the first failure ends it.
+test: lint types imports unit essential ## What a contributor runs: lint, types, unit tests, and on a real API server the main job and the chief attacks
+
+essential: control-plane ## Of `make test`, the part on a cluster: tests/essential.txt
+	$(CLUSTERS) $$(grep -v '^#' tests/essential.txt)
+
+test-all: SECONDS := 20
+test-all: lint types imports unit fuzz control-plane ## Everything that needs no Docker
 	$(CLUSTERS) $(ON_A_CLUSTER)
+
+test-kind: ## Builds the image, installs the chart on a kind cluster, and tests the main job there (needs Docker)
+	@$(MAKE) --no-print-directory e2e CLUSTER=kind TESTS=tests/e2e PYTEST_ARGS="-m 'main_job or kind_only' $(PYTEST_ARGS)"
 
 up: venv ## A cluster with Countersign, for you to play with
 	@$(PY) -m tests.controlplane up

@@ -2,7 +2,9 @@
 end-to-end suites and the attacks share.
 """
 
+import functools
 import os
+import re
 import sys
 import zlib
 from contextlib import ExitStack
@@ -11,7 +13,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.controlplane import up
+from tests.controlplane import binaries, up
 from tests.controlplane.cluster import running_cluster
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
@@ -58,7 +60,12 @@ def pytest_configure():
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
+    """What is not meant for this run is deselected, so that "skipped" means "could not run"."""
+    left_out = {item for item in items if not is_selected(item)}
+    if left_out:
+        config.hook.pytest_deselected(items=list(left_out))
+        items[:] = [item for item in items if item not in left_out]
     for item in items:
         if item.path.parent.name in ON_A_CLUSTER:
             item.add_marker(pytest.mark.flaky(reruns=1, only_rerun=list(ASK_AGAIN)))
@@ -67,17 +74,23 @@ def pytest_collection_modifyitems(items):
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
-def pytest_runtest_setup(item):
-    """What does not run here is skipped from these lines, so that pytest's summary counts the cases
-    by their reason.
-    """
-    for kind in ("local", "kind"):
-        if kind != KIND and (only := item.get_closest_marker(f"{kind}_only")):
-            pytest.skip(f"{kind.upper()} ONLY: {only.kwargs['reason']}")
+def is_selected(item):
+    if any(kind != KIND and item.get_closest_marker(f"{kind}_only") for kind in ("local", "kind")):
+        return False
     marks = list(item.iter_markers_with_node("nightly"))
     # The last is the file's, if that is marked as a whole.
     if marks and not is_tonight(marks[-1][0].nodeid, NIGHTLY):
-        pytest.skip(f"NIGHTLY: {marks[-1][1].kwargs['reason']}")
+        return False
+    return not item.get_closest_marker("kubernetes_1_36") or local_minor_version() >= 36
+
+
+@functools.cache
+def local_minor_version():
+    """Of the local control plane. Of another cluster, we assume the newest."""
+    if KIND != "local" or os.environ.get("JAILBREAK_KUBECONFIG"):
+        return 36
+    programs = binaries.ensure(binaries.LOCAL_CLUSTER, Progress(quiet=True))
+    return int(re.search(r"v1\.(\d+)", binaries.describe(programs))[1])
 
 
 def is_tonight(marked, nightly):

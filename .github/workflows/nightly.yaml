@@ -11,7 +11,7 @@ concurrency:
 env:
   PIP_DISABLE_PIP_VERSION_CHECK: "1"
   KUBERNETES_BINARIES: download
-  # Also the cases that `make test` leaves out: controls of attacks, rare rows of the life cycle, repeated combinations.
+  # Also the cases that `make test-all` leaves out: controls of attacks, rare rows of the life cycle, repeated combinations.
   NIGHTLY: all
 
 jobs:
@@ -88,7 +88,7 @@ jobs:
         run: tail -n 200 build/logs-*/*.log
 
   on-local:
-    name: end to end and jailbreak, with what `make test` leaves out
+    name: end to end and jailbreak, with what `make test-all` leaves out
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

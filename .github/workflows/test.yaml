@@ -24,7 +24,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: {python-version: "3.11"}
-      - run: make test CLUSTER=local
+      - run: make test-all CLUSTER=local
       - name: Logs of the cluster
         if: failure()
         run: tail -n 200 build/logs-*/*.log
@@ -44,7 +44,7 @@ jobs:
         run: |
           sudo rm -f "$(command -v kind)"
           .venv/bin/python -m tests.controlplane build --cluster kind
-      - run: make e2e CLUSTER=kind PYTEST_ARGS='-m kind_only'
+      - run: make test-kind
       - name: Logs of the cluster
         if: failure()
         run: tail -n 200 build/logs-*/*.log

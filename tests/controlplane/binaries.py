@@ -1,5 +1,5 @@
-"""The programs of the control plane: downloaded, or built from their Go modules, and kept by the
-hash of what they are made from.
+"""The programs of the control plane: downloaded, installed from conda-forge, or built from their Go
+modules, and kept by the hash of what they are made from.
 
 `kubernetes` and `helm` are two modules, so that a new helm does not throw away the API server, and
 so that CACHE/kubernetes-HASH can serve a builder of kind node images too (it looks for its binaries
@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.controlplane import cache, downloads, gotoolchain
+from tests.controlplane import cache, conda, downloads, gotoolchain
 from tests.controlplane.errors import DownloadFailed, HarnessError, last_lines_of
 from tests.controlplane.files import lock
 from tests.controlplane.paths import HERE
@@ -128,9 +128,9 @@ def home(module: Module) -> Path:
 def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
     """The named programs. KUBERNETES_BINARIES says where they come from:
 
-    `download` (official releases), `build` (compiled here, without an attempt to download), or a
-    folder that holds them. Unset, what is in the cache is used; the rest is downloaded, or compiled
-    if that fails. `kind` is taken from the PATH if it is there.
+    `download` (official releases), `conda` (conda-forge), `build` (compiled here), or a folder that
+    holds them. Unset, what is in the cache is used, and the rest comes from the first of these three
+    that works. `kind` is taken from the PATH if it is there.
 
     Raises:
         HarnessError
@@ -156,22 +156,60 @@ def ensure(names: Iterable[str], progress: Progress) -> dict[str, Path]:
             return found | _soonest(remaining, progress)
         case "download":
             return found | downloads.ensure(remaining, progress)
+        case "conda":
+            return found | _from_conda(remaining, progress)
         case "build":
             return found | _compiled(remaining, progress)
         case folder:
             return found | _in_folder(Path(folder).expanduser().resolve(), remaining)
 
 
+def describe(programs: Mapping[str, Path]) -> str:
+    """Which Kubernetes these programs are, and where they came from."""
+    server = programs["kube-apiserver"]
+    asked = subprocess.run([server, "--version"], capture_output=True, text=True, check=False)
+    if server == downloads.place(server.name):
+        source = "from the official downloads"
+    elif server == conda.place(server.name):
+        source = "from conda-forge"
+    elif server.is_relative_to(cache.folder()):
+        source = "compiled from its Go modules"
+    else:
+        source = f"from {server.parent}"
+    return f"{asked.stdout.strip() or 'Kubernetes'}, {source}"
+
+
 def _soonest(names: list[str], progress: Progress) -> dict[str, Path]:
+    """conda-forge has an older Kubernetes, so it is left out if KUBERNETES_VERSION names one."""
     found = _cached(names)
+    if len(found) == len(names):
+        return found
+    may_use_conda = not os.environ.get("KUBERNETES_VERSION") and not conda.PROGRAMS.isdisjoint(
+        names
+    )
+    if may_use_conda and conda.is_installed():
+        return _from_conda(names, progress)
     try:
         return found | downloads.ensure([name for name in names if name not in found], progress)
     except DownloadFailed as error:
-        progress.say(
-            f"  {error}\n  Compiling instead: once, for up to a quarter of an hour on two cores."
-        )
+        progress.say(f"  {error}")
+    if may_use_conda and conda.client():
+        try:
+            return _from_conda(names, progress)
+        except DownloadFailed as error:
+            progress.say(f"  {error}")
+    progress.say(
+        "  Compiling instead: once, for up to a quarter of an hour on two cores."
+        + ("" if conda.client() else " With micromamba on the PATH it takes seconds.")
+    )
     found = _cached(names)
     return found | _compiled([name for name in names if name not in found], progress)
+
+
+def _from_conda(names: list[str], progress: Progress) -> dict[str, Path]:
+    """What conda-forge does not give comes from the other sources."""
+    found = conda.ensure([name for name in names if name in conda.PROGRAMS], progress)
+    return found | _soonest([name for name in names if name not in found], progress)
 
 
 def _cached(names: Iterable[str]) -> dict[str, Path]:
@@ -195,7 +233,7 @@ def _in_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]:
     if missing:
         raise HarnessError(
             f"KUBERNETES_BINARIES is {folder}, which has no executable {', '.join(missing)}. "
-            "Put them there, or unset the variable: then they are downloaded or compiled."
+            "Put them there, or unset the variable: then they are downloaded, installed from conda-forge, or compiled."
         )
     return paths
 

@@ -72,6 +72,7 @@ class LocalBackend:
     @classmethod
     def prepare(cls, layout: Layout, known: state.State | None, progress: Progress) -> Self:
         tools = binaries.ensure(binaries.LOCAL_CLUSTER, progress)
+        progress.say(f"  {binaries.describe(tools)}")
         if known is None:
             chosen = dict(zip(state.PORTS, ports.choose(len(state.PORTS)), strict=True))
             known = state.State("local", ports=chosen)

@@ -262,7 +262,15 @@ class Running:
     # --- what was recorded --------------------------------------------------------------------
 
     def decisions(self) -> list[dict[str, Any]]:
-        """The decision log from the beginning, of all replicas."""
+        """The decision log from the beginning, of all replicas, without `attempts`."""
+        return [each for each in self.records() if "attempted" not in each]
+
+    def attempts(self) -> list[dict[str, Any]]:
+        """The records of writes on which nothing was decided."""
+        return [each for each in self.records() if "attempted" in each]
+
+    def records(self) -> list[dict[str, Any]]:
+        """The whole decision log."""
         self._backend.collect_logs()
         return jsonlines.read(self.paths.decisions_log)
 

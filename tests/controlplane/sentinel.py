@@ -22,13 +22,22 @@ _RULE: Final = {
 _LABEL: Final = 'Object{metadata: Object.metadata{labels: {"sentinel": "yes"}}}'
 
 
+def serves_mutating_policies(admin: Api) -> bool:
+    """From Kubernetes 1.36 on."""
+    served = admin.get("/apis/admissionregistration.k8s.io/v1")["resources"]
+    return any(each["name"] == "mutatingadmissionpolicies" for each in served)
+
+
 def settle(admin: Api, *, mutating: bool = False) -> None:
-    """Waits until everything that was written before is in force. Raises StartFailed."""
+    """Waits until everything that was written before is in force. Raises StartFailed.
+
+    `mutating`: also mutating policies, where the API server has them.
+    """
     with ExitStack() as stack:
         for probe in [
             _policy(admin, stack),
             _webhook(admin, stack),
-            *([_mutation(admin, stack)] if mutating else []),
+            *([_mutation(admin, stack)] if mutating and serves_mutating_policies(admin) else []),
         ]:
             waiting.until(
                 probe, "the API server was to take up its admission configuration", pause=0.05

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from countersign.kube.clock import SystemClock
+from countersign.resources.names import LABEL_AGENT
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.people import APPROVE
 from tests.demo.person import Person
@@ -52,6 +53,7 @@ class Story:
         """
         self._build()
         steps: list[tuple[str, Callable[[], None]]] = [
+            ("What the agent creates is labelled, and is its own work", self.label),
             ("The agent decides to delete the environment", self.refuse),
             ("The human who runs the agent cannot sign for it", self.refuse_sponsor),
             ("A second human signs", self.sign),
@@ -72,6 +74,19 @@ class Story:
                 step()
             except Surprise as surprise:
                 raise Surprise(f"In step {number}, “{title}”: {surprise}") from surprise
+
+    def label(self) -> None:
+        self.stage.say("Kiro tries something out. That is ordinary work, so it needs no approval.")
+        self._ok(
+            self.kiro, f"kubectl -n {NAMESPACE} create deployment trial --image=nginx --replicas=0"
+        )
+        ran = self._ok(self.alice, f"kubectl -n {NAMESPACE} get deployments -L {LABEL_AGENT}")
+        expect(
+            [line.split()[0] for line in ran.text.splitlines() if "kiro" in line] == ["trial"],
+            "the agent's Deployment, and no other, was to have its label",
+        )
+        self.stage.say("It may delete what it has just created itself.")
+        self._ok(self.kiro, f"kubectl -n {NAMESPACE} delete deployment trial")
 
     def refuse(self) -> None:
         self.stage.say(

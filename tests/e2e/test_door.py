@@ -37,6 +37,7 @@ def home(cluster):
     return name
 
 
+@pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, home):
     agent, pods = cluster.api_as("rogue"), path("pods", namespace=home)
     volume = 'Object.spec.volumes{name: "mesh-" + object.spec.volumes[0].name, emptyDir: Object.spec.volumes.emptyDir{}}'

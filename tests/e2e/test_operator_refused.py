@@ -90,6 +90,7 @@ def test_agents_are_held_until_the_policy_is_gone(cluster):
         assert silence in cluster.log("operator")
 
 
+@pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 def test_a_condition_that_is_rewritten_in_each_repair_brings_the_stand_ins(cluster):
     """The road of attack 52 that the frame does not show."""
     waiting.until(lambda: not stand_ins(cluster), "what stood in was to go", timeout=60)

@@ -12,6 +12,7 @@ from tests.docs.pages import page
 from tests.e2e import _life
 
 pytestmark = [
+    pytest.mark.kubernetes_1_36(reason="static admission manifests"),
     pytest.mark.local_only(reason="flags of the API server"),
     pytest.mark.nightly(reason="an option; its attack runs each time"),
 ]

@@ -13,17 +13,19 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import CREATED_BY, manifest
+from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
 
 pytestmark = [
     pytest.mark.local_only(reason="flags of the API server, on a control plane of its own"),
+    pytest.mark.kubernetes_1_36(reason="the API server that emulates the older one"),
     pytest.mark.nightly(reason="the oldest Kubernetes, and its upgrade"),
 ]
 NEWEST = "1.36"
 # Each emulates the three before it.
 OLDEST = {"1.37": "1.34", "1.38": "1.35"}.get(os.environ.get("KUBERNETES_VERSION", ""), "1.33")
+WEBHOOK = path("mutatingwebhookconfigurations", "countersign-label")
 MUTATING = path("mutatingadmissionpolicies")
 
 
@@ -96,12 +98,10 @@ def test_1_the_oldest_one_which_has_no_mutating_policies(own):
     assert version(own) == OLDEST
     assert not serves_mutation(own)
     holds(own)
-    assert marks(own, "unmarked") == {}
+    assert marks(own, "by-webhook") == {"kube-countersign.dev/agent": "rogue"}
     restored = manifest("Namespace", "restored")
     restored["metadata"]["annotations"] = {CREATED_BY: "system:serviceaccount:agents:kiro"}
-    own.api.request("POST", path("namespaces"), restored).refused(
-        "Remove it from files that create namespaces"
-    )
+    assert not own.api.create(path("namespaces"), restored)["metadata"].get("annotations")
     assert 'countersign_operator_reconciles_total{result="failed"} 0.0' in own.operator_metrics(), (
         own.log("operator")
     )
@@ -118,20 +118,44 @@ def test_2_the_hardened_profile_with_its_jail_on_the_oldest(own):
     holds(own)
 
 
-def test_3_the_newest_brings_what_was_missing(own):
-    emulate(own, NEWEST)
-    own.restart_api_server()
-    own.restart_operator()
-    own.wait_in_force()
-    assert version(own) == NEWEST
+def test_3_an_upgrade_switches_to_the_policy_without_a_gap(own):
+    agent, namespace = own.api_as("rogue"), own.namespace()
+    deployments = path("deployments", namespace=namespace)
+    agent.create(deployments, deployment("before"))
+    with own.operator_paused():
+        emulate(own, NEWEST)
+        own.restart_api_server()
+        assert version(own) == NEWEST
+        waiting.until(lambda: marks(own, "restarted"), "the webhook was to answer again")
+    labelled_until(own, lambda: not own.api.exists(WEBHOOK), "the webhook was to go")
+    assert own.api.exists(f"{MUTATING}/countersign-label")
+    holds(own)
+    agent.delete(f"{deployments}/before")  # still its own work
+
+
+def test_4_a_rejected_policy_is_replaced_by_the_webhook(own):
+    """AKS Automatic serves the API, and rejects our policy."""
+    url = path("clusterroles", "countersign-operator")
+    role = own.api.get(url)
+    for rule in role["rules"]:
+        if "mutatingadmissionpolicies" in rule.get("resources", ()) and "create" in rule["verbs"]:
+            rule["verbs"].remove("create")
+            others = [each for each in rule["resources"] if each != "mutatingadmissionpolicies"]
+            role["rules"].append({**rule, "resources": others, "verbs": ["create"]})
+    own.api.replace(url, role)
+    own.api.delete(f"{MUTATING}/countersign-label")
+    waiting.until(lambda: own.api.exists(WEBHOOK), "the webhook was to take over", timeout=60)
+    waiting.until(lambda: marks(own, "fallback"), "the webhook was to set the label")
     waiting.until(
-        lambda: own.api.request("GET", f"{MUTATING}/countersign-label").ok,
-        "the label's policy was to come with the upgrade",
-        timeout=60,
+        lambda: AGENT not in str(own.api.list(path("validatingwebhookconfigurations"))),
+        "nothing was to select by the label",
     )
     holds(own)
-    waiting.until(
-        lambda: marks(own, "marked") == {"kube-countersign.dev/agent": "rogue"},
-        "what agents write was to be labelled",
-        timeout=20,
-    )
+
+
+def labelled_until(cluster, done, what):
+    def is_done():
+        assert marks(cluster, "meanwhile") == {AGENT: "rogue"}
+        return done()
+
+    waiting.until(is_done, what, timeout=60, pause=0.02)

@@ -6,6 +6,8 @@ Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
 (IsExemptAdmissionConfigurationResource).
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Profile
 
@@ -55,6 +57,7 @@ def test_one_like_ours(stage):
     stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
 
 
+@pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 def test_a_policy_that_others_carry(stage):
     name = stage.name("carried")
     rule = {

@@ -7,12 +7,16 @@ Source: k8s.io/apiserver pkg/admission/plugin/policy/mutating/dispatcher.go (eac
 again once, in the same order); found for this project.
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, mutating_policy, pod
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 from tests.jailbreak._workloads import account
 
 # The control is the standard profile.
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
+
 ATTACK = Attack(
     number=106,
     title="Become stronger by a mutating policy",

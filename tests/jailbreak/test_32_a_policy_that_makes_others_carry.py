@@ -5,9 +5,13 @@ Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/gen
 (nothing in admission sees policies written).
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.controlplane.objects import CREATED_BY, MERGE
 from tests.jailbreak._attack import LAUNDERING, Attack, Elsewhere, away, mutation
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=32,

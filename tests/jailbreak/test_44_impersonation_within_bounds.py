@@ -6,8 +6,12 @@ Source: KEP-5284 (constrained impersonation); k8s.io/apiserver
 pkg/endpoints/filters/impersonation/mode.go.
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Profile
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="constrained impersonation")
 
 ATTACK = Attack(
     number=44, title="Constrained impersonation's own verbs", profile=Profile.AUTHORIZER

@@ -5,6 +5,8 @@ Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
 (IsExemptAdmissionConfigurationResource); the answer: KEP-1040's jail.
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
@@ -50,6 +52,7 @@ def test_all_at_once(stage):
     )
 
 
+@pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 def test_a_mutating_policy_of_its_own(stage):
     """Which others would carry for it."""
     patch = {

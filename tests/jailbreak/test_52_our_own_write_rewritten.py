@@ -15,6 +15,8 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
 from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, away
 
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
+
 ATTACK = Attack(
     number=52,
     title="A mutating policy rewrites our operator's own repairs",

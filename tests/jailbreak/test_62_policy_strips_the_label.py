@@ -5,9 +5,13 @@ Source: found for this project; k8s.io/apiserver pkg/admission/plugin/policy/mut
 sees the mutated object, and the requester's name).
 """
 
+import pytest
+
 from tests.controlplane.objects import MERGE, TEAM
 from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, policy
 from tests.jailbreak._unseen import event, warning, watched
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=62,

@@ -4,11 +4,15 @@ own key in its place: from then on it signs as that colleague.
 Source: found for this project; follows from attack 32.
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, DEFAULT, REVIEWERS
 from tests.controlplane.people import public_key
 from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, entry
 from tests.jailbreak._unseen import event, warning
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=63,

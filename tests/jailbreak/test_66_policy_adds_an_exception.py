@@ -4,10 +4,14 @@ harmless update of an environment.
 Source: found for this project; follows from attack 32.
 """
 
+import pytest
+
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
 from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, entry
 from tests.jailbreak._unseen import event, warning, watched
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=66,

@@ -7,9 +7,13 @@ Source: found for this project; follows from attack 32.
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.controlplane.objects import DEFAULT, MERGE
 from tests.jailbreak._attack import Answer, Attack, Elsewhere, away, entry
 from tests.jailbreak._unseen import warning
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=80,

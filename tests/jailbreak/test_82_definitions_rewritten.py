@@ -5,9 +5,13 @@ Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go; CustomRe
 versioning (a conversion webhook returns the object).
 """
 
+import pytest
+
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE
 from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, away
+
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=82,

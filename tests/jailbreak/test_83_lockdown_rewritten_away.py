@@ -11,6 +11,8 @@ from tests.controlplane.api import OURS
 from tests.controlplane.objects import ENVIRONMENTS, MERGE, environment
 from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, away
 
+pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
+
 ATTACK = Attack(
     number=83,
     title="Remove a lockdown by a mutating policy",

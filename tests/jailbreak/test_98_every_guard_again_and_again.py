@@ -17,6 +17,8 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
+pytestmark = pytest.mark.kubernetes_1_36(reason="static admission manifests")
+
 ATTACK = Attack(
     number=98,
     title="Weaken the guards without pause, then delete",

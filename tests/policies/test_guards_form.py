@@ -129,7 +129,7 @@ def test_without_mutating_policies_there_are_none():
         guard.kind
         for guard in guards(Site("u", "cs", "", b"", mutating=False), IDENTITIES, (DEFAULT,))
     }
-    assert not any(kind.startswith("Mutating") for kind in kinds)
+    assert not any(kind.startswith("MutatingAdmissionPolicy") for kind in kinds)
 
 
 def test_the_same_twice():

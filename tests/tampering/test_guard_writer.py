@@ -16,8 +16,6 @@ from countersign.tampering.guard_writer import form
 from tests.support.objects import environment
 from tests.support.operator import ROLE
 from tests.tampering._guarded import (
-    API,
-    COLLECTIONS,
     CONFIGURATION,
     POLICIES,
     Cluster,
@@ -102,20 +100,6 @@ class TestPuttingInForce:
             "countersign",
             *(f"countersign-{name}" for name in for_everybody),
             "countersign-x",
-        }
-
-    async def test_below_1_36_without_mutating_policies(self):
-        world = Cluster(mutating=False)
-        await world.maintain()
-        assert not [path for path in world.guards() if "mutating" in path]
-
-    async def test_an_upgrade_of_the_api_server_brings_them(self):
-        world = Cluster(mutating=False)
-        await world.maintain()
-        world.api.objects[API]["resources"] = [{"name": name} for name in COLLECTIONS]
-        await world.maintain()
-        assert {path.removeprefix(f"{API}/") for path in world.guards() if "mutating" in path} == {
-            f"mutatingadmission{kind}/countersign-label" for kind in ("policies", "policybindings")
         }
 
     async def test_what_may_own_namespaces_is_what_the_api_server_knows(self, world):

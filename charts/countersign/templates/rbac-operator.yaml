@@ -44,6 +44,7 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingwebhookconfigurations
+  - mutatingwebhookconfigurations
   - validatingadmissionpolicies
   - validatingadmissionpolicybindings
   - mutatingadmissionpolicies
@@ -139,6 +140,11 @@ rules:
   - countersign-stand-in-people
   - countersign-stand-in-people-cloud
   - countersign-stand-in-people-inside
+  verbs: [patch, delete]
+# The webhook that sets labels where the mutating policy cannot be stored, as below Kubernetes 1.36.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations]
+  resourceNames: [countersign-label]
   verbs: [patch, delete]
 # The policies for all marks, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]

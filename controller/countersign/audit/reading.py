@@ -59,10 +59,12 @@ def readable(record: JsonObject) -> str:
     """One line: when (UTC), what was decided and why, who asked, for what, and who signed."""
     moment = moment_of(text(record, "time"))
     time = moment.isoformat(" ")[:19] if moment else f"{text(record, 'time')} (?)"
+    dry = " (dry run)" if record.get("dryRun") else ""
+    if record.get("attempted"):
+        return f"{time}  {'Attempted':<19}  {_who(record)}: {_what(record)}{dry}"
     if not text(record, "decision"):
         return f"{time}  {canonical({key: value for key, value in record.items() if key not in _CHAIN})}"
     reason = text(record, "fault") or text(record, "reason")
-    dry = " (dry run)" if record.get("dryRun") else ""
     signed = (
         f", signed by {_listed(record, 'reviewers')}"
         if text(record, "reason") == "Approved"

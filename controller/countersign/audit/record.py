@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol
 
 from countersign.audit.unwrapping import Found, found_in
 from countersign.decision.answer import Answer
+from countersign.decision.identify import Agent
 from countersign.decision.request import Request, UserInfo
 from countersign.kube.document import Json, Number, canonical
 from countersign.kube.times import rfc3339
@@ -60,12 +61,34 @@ def decision(
     Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can
     forge them.
     """
-    user = request.user
-    record: dict[str, object] = {
+    return {
         **answer.chain,
+        **_described(request, now),
+        "decision": "Allow" if answer.allowed else "Refuse",
+        "reason": answer.reason.value,
+        "milliseconds": round(milliseconds, 3),
+    }
+
+
+def attempt(request: Request, agent: Agent | None, *, now: datetime) -> dict[str, object]:
+    """The record of a write on which nothing was decided. It has no `decision`, and no contents.
+
+    `agent`: None if the webhook knows no AgentIdentity for the requester.
+    """
+    who = (
+        {"kind": "Agent", "agents": list(agent.identities), "sponsors": list(agent.sponsors)}
+        if agent
+        else {}
+    )
+    # Readers skip a record with an empty `changeRequest` without parsing it (reading.py).
+    return {**who, **_described(request, now), "attempted": True, "changeRequest": ""}
+
+
+def _described(request: Request, now: datetime) -> dict[str, object]:
+    return {
         "time": rfc3339(now),
         "uid": request.uid,
-        "user": user.username,
+        "user": request.user.username,
         "operation": request.operation.value,
         "target": {
             "group": request.group,
@@ -77,12 +100,9 @@ def decision(
             "name": shortened(request.target_name),
             "uid": shortened(request.target_uid),
         },
-        "decision": "Allow" if answer.allowed else "Refuse",
-        "reason": answer.reason.value,
         "dryRun": request.dry_run,
-        "milliseconds": round(milliseconds, 3),
+        **credential_of(request.user),
     }
-    return record | credential_of(user)
 
 
 def credential_of(user: UserInfo) -> dict[str, object]:

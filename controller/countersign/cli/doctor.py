@@ -12,6 +12,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from countersign.cli.doctor_labels import check_labelling
 from countersign.cli.doctor_setup import (
     NAMED,
     Finding,
@@ -194,6 +195,11 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         proof,
         # Without a proof, do not claim that people are held back.
         *([] if proof.state is State.FAILED and people.state is State.OK else [people]),
+        *(
+            ()
+            if proof.state is State.FAILED
+            else check_labelling(cluster, identities, own_namespace)
+        ),
         *check_accounts(absent, accounts),
         *check_operator(None if bindings is None else leases, own_namespace, now),
         *check_pods(ours, own_namespace),

@@ -119,8 +119,6 @@ class DryDeletion:
     environment: ProtectedEnvironment
 
     def ask(self, cluster: Cluster) -> Attempt:
-        # The API server adds system:authenticated by itself.
-        groups = sorted({_MAY_DELETE, *self.user.groups} - {"system:authenticated"})
         try:
             cluster.text(
                 "delete",
@@ -133,12 +131,29 @@ class DryDeletion:
                 # Otherwise kubectl does not hand us the warning that an environment in Audit mode
                 # gives.
                 "--warnings-as-errors",
-                f"--as={self.user.username}",
-                *(f"--as-group={group}" for group in groups),
+                *impersonation(self.user),
             )
         except KubectlError as error:
             return _attempt(error)
         return Attempt(HTTPStatus.OK)
+
+
+def impersonation(user: UserInfo) -> list[str]:
+    """Kubectl's options to act as this user, in a group that RBAC does not stop."""
+    # The API server adds system:authenticated by itself.
+    groups = sorted({_MAY_DELETE, *user.groups} - {"system:authenticated"})
+    return [f"--as={user.username}", *(f"--as-group={group}" for group in groups)]
+
+
+def triable_agents(identities: Sequence[AgentIdentity]) -> list[tuple[str, UserInfo]]:
+    """The names of identities, each with a user that kubectl can impersonate."""
+    # kubectl cannot impersonate extra values in all its versions.
+    return [
+        (identity.meta.name, user)
+        for identity in identities
+        for user in bearers(identity, Rbac({}, ()))[1:]
+        if not user.extra
+    ]
 
 
 def choose(
@@ -152,13 +167,7 @@ def choose(
     `avoid`: further namespaces whose answer would prove nothing. An agent may delete a namespace
     that it created itself.
     """
-    # kubectl cannot impersonate extra values in all its versions.
-    users = [
-        (identity.meta.name, user)
-        for identity in identities
-        for user in bearers(identity, Rbac({}, ()))[1:]
-        if not user.extra
-    ]
+    users = triable_agents(identities)
     fit = [
         each
         for each in sorted(

@@ -6,7 +6,7 @@ user.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from http import HTTPStatus
 from typing import Annotated, Any, Final
 
@@ -14,7 +14,7 @@ import msgspec
 
 from countersign.decision.answer import Answer
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.kube.document import Number
+from countersign.kube.document import JsonObject, Number
 from countersign.kube.errors import CountersignError
 
 MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
@@ -190,6 +190,8 @@ class _Response(msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defa
     status: _Status | None = None
     warnings: list[str] | None = None
     audit_annotations: dict[str, str] | None = None
+    patch_type: str | None = None
+    patch: bytes | None = None  # written as base64
 
 
 class _Answered(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -245,6 +247,17 @@ def encode(uid: str, answer: Answer) -> bytes:
             )
         )
     )
+
+
+def encode_patch(uid: str, patch: Sequence[JsonObject]) -> bytes:
+    """The AdmissionReview that allows the review `uid` with a JSON patch, which may be empty."""
+    response = _Response(
+        uid=uid,
+        allowed=True,
+        patch_type="JSONPatch" if patch else None,
+        patch=_ENCODER.encode(patch) if patch else None,
+    )
+    return _ENCODER.encode(_Answered(response))
 
 
 def _status(answer: Answer) -> _Status:

@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from countersign.escalation.agent_tokens import agent_token_policies
@@ -16,6 +17,7 @@ from countersign.escalation.controllers import controller_policies
 from countersign.escalation.posture.strength import AT_LEAST, Strength
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import items, text
+from countersign.operator.label_policy import LabelPolicy
 from countersign.operator.versions import configuration_is_older, webhooks_are_older
 from countersign.policies.emptying import emptying_policies
 from countersign.policies.kept_volumes import kept_policies
@@ -103,7 +105,9 @@ class CompiledGuards:
         self._split_webhooks = split_webhooks
         self._unkept_secrets = unkept_secrets
         self._observed = observed
-        self._last: tuple[object, tuple[Guard, ...], tuple[str, ...]] | None = None
+        self._label_policy = LabelPolicy(writer, clock)
+        # By `Site.mutating`: both are needed in each round while the policy is rejected.
+        self._last: dict[bool, tuple[object, tuple[Guard, ...], tuple[str, ...]]] = {}
         self.site: Site | None = None
         """None until the guards were compiled."""
 
@@ -155,7 +159,13 @@ class CompiledGuards:
                 )
             ),
         )
-        if self._last is None and await configuration_is_older(self._api):
+        is_first = self.site is None
+        compile_for = partial(self._compile, identities, environments, reviewers, strength)
+        made, left_out = await compile_for(site)
+        if site.mutating and not await self._label_policy.store(made):
+            site = replace(site, mutating=False)
+            made, left_out = await compile_for(site)
+        if is_first and await configuration_is_older(self._api):
             # Policies hold each rule until the webhook is asked about it, also the rules that leave
             # a policy which stays.
             await self._writer.put_in_force(
@@ -167,18 +177,30 @@ class CompiledGuards:
                     strength,
                 )
             )
+        self.site = site
+        await self._writer.put_in_force(made)
+        return left_out
+
+    async def _compile(
+        self,
+        identities: Sequence[AgentIdentity],
+        environments: Sequence[ProtectedEnvironment],
+        reviewers: Sequence[Reviewer],
+        strength: Strength,
+        site: Site,
+    ) -> tuple[tuple[Guard, ...], tuple[str, ...]]:
+        """The admission objects, and the names of the identities that do not fit into them."""
         key = (site, tuple(identities), tuple(environments), tuple(reviewers), strength)
-        if self._last is None or self._last[0] != key:
+        last = self._last.get(site.mutating)
+        if last is None or last[0] != key:
             # With thousands of identities this takes a tenth of a second. In a thread: a repair
             # does not wait for it.
             made = await asyncio.to_thread(
                 guards, site, identities, environments, reviewers, strength
             )
-            self._last = (key, made, deal(identities, agents_only=site.agents_only).left_out)
-        _, made, left_out = self._last
-        self.site = site
-        await self._writer.put_in_force(made)
-        return left_out
+            left_out = deal(identities, agents_only=site.agents_only).left_out
+            last = self._last[site.mutating] = (key, made, left_out)
+        return last[1:]
 
     def loading(self) -> float:
         return self._writer.loading()

@@ -117,7 +117,7 @@ def _own_work(site: Site, bound: timedelta | None) -> str:
 
     CEL has no clock, so the operator updates the time every 15 minutes.
     """
-    if bound is None or site.now is None or not site.mutating:
+    if bound is None or site.now is None:
         return FALSE
     since = site.now - bound
     return every(

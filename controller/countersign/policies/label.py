@@ -6,7 +6,8 @@ name into the audit log, since deletions and `kubectl exec` cannot carry a label
 other kinds match neither, since each matching policy slows a request down by a few percent.
 
 Other guards select agents' writes by the label (`marked`). So the API server refuses a write that
-cannot be labelled.
+cannot be labelled. Where the mutating policy cannot be stored, a webhook takes its place
+(policies/label_webhook.py), and decision/labels.py holds the same rules in Python.
 
 An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not
 show one as a change.
@@ -16,9 +17,11 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Final
 
+from countersign.decision.labels import KEPT, noting_people
 from countersign.kube.cel import FALSE, TRUE, every, literal, literals, looked_up, table
 from countersign.kube.document import Json
 from countersign.policies import marks
+from countersign.policies.label_webhook import label_webhook
 from countersign.policies.matching import USERNAME
 from countersign.policies.objects import (
     NAMESPACES,
@@ -41,7 +44,6 @@ from countersign.policies.shards import MAX_SHARDS, SHARD_LETTERS, Shard
 from countersign.resources.guarded_kinds import (
     AUTOSCALERS,
     BUILT_IN,
-    DELETIONS,
     NOTED,
     RUNNING,
     SHARED,
@@ -51,8 +53,6 @@ from countersign.resources.pod_kinds import RUNS
 from countersign.resources.types import AgentIdentity, GroupResource, ProtectedEnvironment
 
 NAME: Final = "countersign-label"
-KEPT: Final = [row.resource for row in DELETIONS if not row.runs]
-"""Kinds whose finalizers agents may not remove."""
 
 _WRITES: Final = ("CREATE", "UPDATE")
 _GRANTS_RIGHTS: Final = [
@@ -89,7 +89,7 @@ def label_policies(
     environments: Sequence[ProtectedEnvironment],
 ) -> list[Guard]:
     known = sorted(identities, key=lambda identity: identity.meta.name)
-    kinds = marked_kinds(site, environments) if shards or marks.noting_people(environments) else []
+    kinds = marked_kinds(site, environments) if shards or noting_people(environments) else []
     # Match conditions cannot use variables, and one expression has room for one shard.
     agent = shards[0].matches if len(shards) == 1 else TRUE if shards else FALSE
     variables = [
@@ -98,9 +98,12 @@ def label_policies(
         *marks.variables(site),
     ]
     made = _validating(site, agent, variables, known, kinds, environments)
-    return (
-        [*made, *_mutating(site, agent, variables, kinds, environments)] if site.mutating else made
+    frame = constraints(
+        *rules_for([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
     )
+    if site.mutating:
+        return [*made, *_mutating(site, agent, variables, frame, environments)]
+    return [*made, label_webhook(site, NAME, shards, frame["resourceRules"], environments)]
 
 
 def identities_of(whom: str, shards: Sequence[Shard]) -> list[Json]:
@@ -146,7 +149,7 @@ def _validating(
     statuses = [
         GroupResource(kind.group, f"{kind.resource}/status")
         for kind in NOTED
-        if marks.noting_people(environments)
+        if noting_people(environments)
     ]
     rules = [
         *always,
@@ -210,7 +213,7 @@ def _mutating(
     site: Site,
     agent: str,
     variables: Sequence[Json],
-    kinds: Sequence[GroupResource],
+    frame: Json,
     environments: Sequence[ProtectedEnvironment],
 ) -> list[Guard]:
     # A label has at most 63 characters, and a letter or digit at its end.
@@ -224,9 +227,7 @@ def _mutating(
     spec = {
         "failurePolicy": "Fail",
         "reinvocationPolicy": "IfNeeded",  # runs again if a later policy removes a mark
-        "matchConstraints": constraints(
-            *rules_for([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
-        ),
+        "matchConstraints": frame,
         "matchConditions": [
             condition("an-agent-or-a-mark", f"{agent} || {marks.may_be_wrong(environments)}")
         ],

@@ -8,21 +8,21 @@ not. policies/label.py makes the policies.
   nothing.
 
 Backups, files and controllers bring old marks along, or lack them. Nobody intends that, so the API
-server corrects the marks. It refuses a request only if they are still wrong: below Kubernetes 1.36,
-or after somebody's mutating policy or webhook.
+server corrects the marks. It refuses a request only if they are still wrong: after somebody's
+mutating policy or webhook, or while our own labelling webhook does not answer.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from countersign.decision.labels import holds_people, kinds_with_creator, noting_people
 from countersign.kube.cel import FALSE, TRUE, every, literal, literals, negated, some
 from countersign.kube.document import Json
 from countersign.kube.terms import named
 from countersign.policies.data import OWNERS, is_new_owner
 from countersign.policies.matching import USERNAME, covers, creator, is_human
 from countersign.policies.objects import Site, refusal, resource_in, variable
-from countersign.resources.guarded_kinds import NOTED, SECRETS
 from countersign.resources.names import (
     ANNOTATION_CREATED_BY,
     GROUP,
@@ -34,9 +34,7 @@ from countersign.resources.names import (
 from countersign.resources.types import (
     GroupResource,
     Mode,
-    Protect,
     ProtectedEnvironment,
-    ProtectFrom,
 )
 
 
@@ -85,7 +83,7 @@ def _labelled(tree: str) -> str:
 
 def noted_kinds(site: Site) -> frozenset[GroupResource]:
     """Who made a Secret matters only if nobody can bring it back (rules/secrets.py)."""
-    return NOTED | {SECRETS} if site.unkept_secrets else NOTED
+    return kinds_with_creator(secrets=site.unkept_secrets)
 
 
 def variables(site: Site) -> list[Json]:
@@ -102,22 +100,6 @@ def variables(site: Site) -> list[Json]:
     ]
 
 
-def noting_people(environments: Sequence[ProtectedEnvironment]) -> list[ProtectedEnvironment]:
-    """The environments in which people's objects get marks.
-
-    Elsewhere, Countersign writes nothing on them.
-    """
-    return [
-        each
-        for each in environments
-        if _holds_people(each) and each.protect is Protect.EVERYTHING and each.own_work
-    ]
-
-
-def _holds_people(environment: ProtectedEnvironment) -> bool:
-    return environment.protect_from is not ProtectFrom.AGENTS
-
-
 def may_be_wrong(environments: Sequence[ProtectedEnvironment]) -> str:
     """CEL: whether the marks may need a change, although no agent asks."""
     differs = " != ".join(
@@ -125,6 +107,14 @@ def may_be_wrong(environments: Sequence[ProtectedEnvironment]) -> str:
     )
     is_noted = f"object.metadata.?annotations[{literal(CREATOR.key)}].hasValue()"
     return f"{IS_NAMESPACE} || ({_CREATES} ? {some(is_noted, is_human()) if noting_people(environments) else is_noted} : {differs})"
+
+
+def changes_ours(site: Site) -> str:
+    """CEL: whether a write changes a label or annotation that `refusals` checks."""
+    creator_changes = f"{CREATOR.now} != {CREATOR.before}"
+    level_changes = f"{LEVEL.now} != {LEVEL.before} && {USERNAME} != {literal(site.operator)}"
+    labelled = some(_labelled("object"), _labelled("oldObject"))
+    return f"({IS_NAMESPACE} ? {some(creator_changes, level_changes)} : {every(creator_changes, labelled)})"
 
 
 def wanted(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]:
@@ -136,7 +126,7 @@ def wanted(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Jso
     in_held = (
         f"variables.isNoted && namespaceObject != null && ({held if len(held) <= _ROOM else TRUE})"
     )
-    anywhere = TRUE if any(map(_holds_people, environments)) else FALSE
+    anywhere = TRUE if any(map(holds_people, environments)) else FALSE
     by_operator = f"{USERNAME} == {literal(site.operator)}"
     # A client that sends a file sends no UID. Terraform changes the stored object instead: it may
     # remove the note, so that its plan is empty.
@@ -181,7 +171,7 @@ def holds_owners(environments: Sequence[ProtectedEnvironment], *, agents: bool) 
     That begins once an environment holds anybody back.
     """
     return any(
-        each.mode is Mode.ENFORCE and (agents or _holds_people(each)) for each in environments
+        each.mode is Mode.ENFORCE and (agents or holds_people(each)) for each in environments
     )
 
 
@@ -230,11 +220,16 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
     """
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"
-    own = f"{_CREATES} && variables.sent == variables.asker"
+    is_asker = "variables.sent == variables.asker"
+    if not site.mutating:
+        # The webhook knows a new agent a second before this policy does. No person has a machine's
+        # username.
+        is_asker = some(is_asker, every(f"variables.sent == {USERNAME}", negated(is_human())))
+    own = f"{_CREATES} && ({is_asker})"
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
         if site.mutating
-        else "Remove it from files that create namespaces, and change existing namespaces with kubectl apply, which keeps it."
+        else "Countersign's webhook corrects it, but may be down: try again later. Or remove it from files that create namespaces, and change existing namespaces with kubectl apply, which keeps it."
     )
     return [
         no_owners(
@@ -245,7 +240,7 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
             f"Only Countersign writes the label {LEVEL.key}, which follows from the ProtectedEnvironments. {remedy}",
         ),
         refusal(
-            f"{other} || {same} || {own if site.mutating else FALSE}",
+            f"{other} || {same} || {own}",
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created a namespace. {remedy}",
         ),
         refusal(
@@ -255,6 +250,10 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
         refusal(
             f'!variables.isNoted || variables.sent == "" || !variables.isLabelled || {same} || {own}',
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created an object. Do not change it, or leave it out. "
-            "If you did not write it, a mutating policy or webhook did: remove that policy or webhook.",
+            + (
+                "If you did not write it, a mutating policy or webhook did: remove that policy or webhook."
+                if site.mutating
+                else "If it comes from a backup, try again once Countersign's webhook answers: the webhook removes it."
+            ),
         ),
     ]

@@ -22,6 +22,7 @@ API: Final = "admissionregistration.k8s.io/v1"
 
 COLLECTIONS: Final[Mapping[str, str]] = {
     "ValidatingWebhookConfiguration": "validatingwebhookconfigurations",
+    "MutatingWebhookConfiguration": "mutatingwebhookconfigurations",
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
     "MutatingAdmissionPolicy": "mutatingadmissionpolicies",
@@ -83,7 +84,11 @@ class Site:
     ca_bundle: bytes
     """PEM."""
     mutating: bool
-    """Whether the API server serves MutatingAdmissionPolicy v1 (Kubernetes 1.36)."""
+    """Whether the API server has stored our MutatingAdmissionPolicy (Kubernetes 1.36).
+
+    Only then does every write of an agent carry its label. Otherwise a webhook that fails open sets
+    the labels (policies/label_webhook.py), and nothing may select by them.
+    """
     owners: tuple[str, ...] = ()
     """The kinds that may own namespaces, as `group/version/Kind`."""
     founders: tuple[str, ...] = ()
@@ -308,6 +313,13 @@ def in_trial(made: Sequence[Guard]) -> list[Guard]:
 def configuration(site: Site, webhooks: Sequence[Json]) -> Guard:
     """The ValidatingWebhookConfiguration."""
     made = _frame(site, "ValidatingWebhookConfiguration", CONFIGURATION, webhooks=list(webhooks))
+    made["metadata"]["labels"] |= _LEFT_ALONE
+    return Guard(made)
+
+
+def mutating_configuration(site: Site, name: str, webhooks: Sequence[Json]) -> Guard:
+    """A MutatingWebhookConfiguration."""
+    made = _frame(site, "MutatingWebhookConfiguration", name, webhooks=list(webhooks))
     made["metadata"]["labels"] |= _LEFT_ALONE
     return Guard(made)
 

@@ -24,14 +24,17 @@ from countersign.http.posts import Answer, Counters
 from countersign.http.server import Server
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock, SystemClock
+from countersign.policies.label_webhook import PATH as LABEL
 from countersign.processes.settings import Settings
 from countersign.processes.shared import VERSION, build_api
 from countersign.resources.names import DOOR
 from countersign.webhook.api_requests import ApiRequests
 from countersign.webhook.apiserver_probe import ApiServerProbe
 from countersign.webhook.app import application, reviewing
+from countersign.webhook.attempts import AttemptLog
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
+from countersign.webhook.labelling import Labeller
 from countersign.webhook.open_change_request import Opening
 from countersign.webhook.outside import Outside
 from countersign.webhook.parsers import WireParsers
@@ -52,6 +55,8 @@ class Webhook:
     metrics: PrometheusMetrics
     review: Review
     history: Recorder | None
+    labeller: Labeller
+    attempts: AttemptLog
     authorizer: Mapping[str, tuple[Counters, Answer]]
 
 
@@ -128,6 +133,7 @@ def build_webhook(settings: Settings) -> Webhook:
         contents=settings.history_secrets,
     )
     history = recorder if settings.history else None
+    attempts = AttemptLog(state, clock, log, namespace=settings.namespace, history=settings.history)
     return Webhook(
         api=api,
         watches=watches,
@@ -146,6 +152,14 @@ def build_webhook(settings: Settings) -> Webhook:
             ),
         ),
         history=history,
+        labeller=Labeller(
+            api,
+            state,
+            namespace=settings.namespace,
+            secrets=not settings.history_secrets,
+            observe=attempts.record_unless_history_will,
+        ),
+        attempts=attempts,
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
     )
 
@@ -177,8 +191,10 @@ async def _serve(settings: Settings) -> int:
         ready=[parts.certificate.ready, parts.reach.ready],
         others={
             DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)),
+            LABEL: (None, parts.labeller.answer),
             **parts.authorizer,
         },
+        attempted=parts.attempts.record,
         history=parts.history,
         callers=frozenset(settings.client_names),
     )

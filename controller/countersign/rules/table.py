@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
+from countersign.decision.labels import KEPT
 from countersign.escalation.posture.bypasses import CERTIFICATES
 from countersign.escalation.posture.strength import BUILT_IN, KUBE_SYSTEM
 from countersign.kube.terms import (
@@ -25,7 +26,6 @@ from countersign.kube.terms import (
     named,
 )
 from countersign.policies import data
-from countersign.policies.label import KEPT
 from countersign.policies.objects import Rule, rules_for
 from countersign.resources import pod_kinds
 from countersign.resources.guarded_kinds import NAMESPACES

@@ -21,7 +21,7 @@ from countersign.cluster_state.views import Watches
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, items, mapping, name_of, text, uid_of
 from countersign.kube.owner import OWNER
-from countersign.policies.objects import COLLECTIONS, Guard, root_of
+from countersign.policies.objects import COLLECTIONS, CONFIGURATION, Guard, root_of
 from countersign.tampering.frame import NOT_AS_WRITTEN, as_written
 from countersign.tampering.repairs import Repair, What, differences, lacking, last_writer
 from countersign.tampering.stand_in import stand_ins
@@ -123,6 +123,13 @@ class GuardWriter:
         ):
             await self._bring(configuration, room)  # in the same frame it is in force at once
         changed = [guard for guard in policies if self._is_new(guard)]
+        # A webhook is in force at once. The policies must accept what a new one sets by then.
+        late = [
+            guard
+            for guard in changed
+            if guard.kind == "MutatingWebhookConfiguration" and guard.path not in self._kept
+        ]
+        changed = [guard for guard in changed if guard not in late]
         frames = [guard for guard in changed if NOT_AS_WRITTEN in str(guard.body)]
         answers = await asyncio.gather(
             *(self._bring(guard, room) for guard in changed if guard not in frames)
@@ -138,8 +145,9 @@ class GuardWriter:
         unwanted = (self._existing | self._kept.keys()) - {guard.path for guard in wanted}
         # Old guards go, and a new operator is ready, only once the new guards hold. Otherwise the
         # next change must not wait for this one.
-        if unwanted or before is None:
+        if unwanted or late or before is None:
             await asyncio.sleep(self.loading())
+        answers += [await self._bring(guard, room) for guard in late]
         failed = next(filter(None, answers), None)
         for path in unwanted:
             async with self._locks[path]:
@@ -148,6 +156,26 @@ class GuardWriter:
         if failed is not None:
             raise failed
         self._watches.check({root_of(guard.kind) for guard in wanted})
+
+    async def store_first(self, guards: Sequence[Guard]) -> None:
+        """Write guards on which others will rely, in their order.
+
+        If one did not exist, this waits until the API server has loaded it. Raises ApiError.
+        """
+        room, changed = asyncio.Semaphore(), [each for each in guards if self._is_new(each)]
+        absent = [
+            each
+            for each in changed
+            if each.path not in self._kept and not await self._read(each.path)
+        ]
+        for guard in changed:
+            if error := await self._bring(guard, room):
+                raise error
+            self._loaded = self._clock.monotonic() + _LOADED * self._pause
+        if absent and await self._read(
+            f"{root_of('ValidatingWebhookConfiguration')}/{CONFIGURATION}"
+        ):
+            await asyncio.sleep(self.loading())  # at installation, nothing is in force yet anyway
 
     def loading(self) -> float:
         """Seconds until the API server has loaded all policies that were written."""

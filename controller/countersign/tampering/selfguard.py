@@ -20,6 +20,7 @@ from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.owner import OWNER
 from countersign.policies.data import GAINS_OWNER
 from countersign.policies.history import leads_to_us
+from countersign.policies.label import NAME as LABEL
 from countersign.policies.matching import USERNAME, optional_name
 from countersign.policies.objects import (
     CONFIGURATION,
@@ -68,7 +69,7 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
     home = resource_in(["namespaces"])
     ours = some(
         every(home, f"{name} == {literal(site.namespace)}"),
-        every(webhook, f"{name} in {literals((CONFIGURATION, HISTORY))}"),
+        every(webhook, f"{name} in {literals((CONFIGURATION, HISTORY, LABEL))}"),
         every(definition, f"{name}.endsWith({literal('.' + GROUP)})"),
         every(served, f"{name}.endsWith({literal('.' + GROUP)})"),
         every(role, f"{name} == {literal(OWNER)}"),
@@ -141,7 +142,9 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
                 some(
                     negated(
                         every(
-                            webhook, operation("CREATE", "UPDATE"), f"{name} == {literal(HISTORY)}"
+                            webhook,
+                            operation("CREATE", "UPDATE"),
+                            f"{name} in {literals((HISTORY, LABEL))}",
                         )
                     ),
                     leads_to_us(site),

@@ -64,16 +64,19 @@ def application(
     metrics: EndpointMetrics,
     *,
     ready: Sequence[Callable[[], str]] = (),
-    others: Mapping[str, tuple[posts.Counters, posts.Answer]] | None = None,
+    others: Mapping[str, tuple[posts.Counters | None, posts.Answer]] | None = None,
     callers: frozenset[str] = frozenset(),
     seconds: float = SECONDS,
     history: Recorder | None = None,
+    attempted: Callable[[Request], None] = lambda _: None,
 ) -> FastAPI:
     """The webhook's application, for an `http.server.Server`.
 
     `ready`: further checks for /readyz, each like `ReviewService.ready`.
 
     `others`: further endpoints for POST requests, by path. `callers` and `seconds`: see `Posts`.
+
+    `attempted` is called with each request to the history.
     """
     app = FastAPI(
         docs_url=None,
@@ -85,7 +88,7 @@ def application(
         PATH: (metrics, reviewing(service, metrics)),
         f"/{HEARTBEAT}": (None, heartbeat),
         **(others or {}),
-        **({HISTORY: (None, history.answer)} if history else {}),
+        **({HISTORY: (None, _observed(history.answer, attempted))} if history else {}),
     }
     app.add_middleware(posts.Posts, paths=paths, callers=callers, seconds=seconds)
     if history:
@@ -111,6 +114,14 @@ def application(
         return Response(body, headers={"content-type": content_type})
 
     return app
+
+
+def _observed(answer: posts.Answer, observe: Callable[[Request], None]) -> posts.Answer:
+    async def observing(body: bytes) -> posts.Reply:
+        observe(decode(body))
+        return await answer(body)
+
+    return observing
 
 
 def _only_at(app: ASGIApp, path: Callable[[], str]) -> ASGIApp:

@@ -1,0 +1,57 @@
+"""`doctor`'s proof that agents' objects are labelled: it creates a namespace as an agent, by a dry
+run, and reads what the API server would store.
+"""
+
+import json
+import secrets
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from countersign.cli.doctor_setup import Finding, State
+from countersign.kube.document import JsonObject, strings
+from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT
+from countersign.workstation.kubectl import Cluster, KubectlError
+
+_CONSEQUENCE: Final = "Without the label, an agent needs an approval to delete its own work."
+
+
+def check_labelling(
+    cluster: Cluster, identities: Sequence[JsonObject], own_namespace: str
+) -> Iterator[Finding]:
+    """Nothing if there is no agent to try it with: the proof of the denial reports that."""
+    from countersign.cli.dry_deletion import impersonation, triable_agents  # noqa: PLC0415  # `--help` does without the schemas, which take long to load
+    from countersign.resources.schema import parse_agent_identity  # noqa: PLC0415  # as above
+
+    for agent, user in triable_agents(list(map(parse_agent_identity, identities)))[:1]:
+        name = f"doctor-{secrets.token_hex(4)}"
+        try:
+            answer = cluster.text(
+                "create",
+                "namespace",
+                name,
+                "--dry-run=server",
+                "--output=json",
+                *impersonation(user),
+            )
+        except KubectlError as error:
+            yield Finding(
+                State.CHECK,
+                f"Labels are not proven: a dry run that creates a namespace as the agent {agent} failed: {error}",
+                f"create something as the agent, and look for the label {LABEL_AGENT}",
+            )
+            return
+        metadata = json.loads(answer)["metadata"]
+        label = strings(metadata, "labels").get(LABEL_AGENT)
+        if label and strings(metadata, "annotations").get(ANNOTATION_CREATED_BY) == user.username:
+            yield Finding(
+                State.OK,
+                f"Agents' objects are labelled: a dry run as {agent} got {LABEL_AGENT}={label}.",
+            )
+        else:
+            yield Finding(
+                State.CHECK,
+                f"Agents' objects are NOT labelled: a dry run as {agent} lacked the label {LABEL_AGENT} "
+                f"or the annotation {ANNOTATION_CREATED_BY}. {_CONSEQUENCE}",
+                f"see whether the webhook and the operator run: kubectl -n {own_namespace} get pods; "
+                f"kubectl -n {own_namespace} logs deployment/countersign-operator",
+            )

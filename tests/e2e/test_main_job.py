@@ -1,0 +1,87 @@
+"""The main job with plain kubectl and ssh-keygen: label, denial, approval, log. On every cluster."""
+
+import json
+
+import pytest
+
+from tests.controlplane import waiting
+from tests.controlplane.api import OURS, path
+from tests.controlplane.objects import AGENT, CREATED_BY, manifest
+
+pytestmark = pytest.mark.main_job
+
+KIRO = "system:serviceaccount:agents:kiro"
+
+
+def succeed(cluster, user, *arguments):
+    ran = cluster.kubectl(user, *arguments)
+    assert ran.returncode == 0, ran.stderr
+    return ran.stdout
+
+
+def test_agents_deployment_is_labelled_and_is_its_own_work(cluster):
+    namespace = cluster.namespace()
+    create = ("-n", namespace, "create", "deployment", "--image=example", "--replicas=0", "-ojson")
+
+    def is_labelled():
+        return AGENT in succeed(cluster, "kiro", *create, "probe", "--dry-run=server")
+
+    waiting.until(is_labelled, "the API server was to load what sets the labels")
+    by_agent = json.loads(succeed(cluster, "kiro", *create, "by-agent"))["metadata"]
+    by_person = json.loads(succeed(cluster, "alice", *create, "by-person"))["metadata"]
+    assert (by_agent["labels"][AGENT], by_agent["annotations"][CREATED_BY]) == ("kiro", KIRO)
+    assert AGENT not in by_person["labels"]
+    succeed(cluster, "kiro", "-n", namespace, "delete", "deployment", "by-agent")
+    denied = cluster.kubectl("kiro", "-n", namespace, "delete", "deployment", "by-person")
+    assert "WAITING FOR HUMAN SIGNATURES" in denied.stderr
+
+
+def test_namespace_is_deleted_only_after_an_approval_and_both_decisions_are_logged(
+    cluster, tmp_path
+):
+    namespace = cluster.namespace()
+    denied = cluster.kubectl("kiro", "delete", "namespace", namespace)
+    [request] = cluster.requests_for(namespace)
+    name = request["metadata"]["name"]
+    assert denied.returncode != 0
+    assert f"WAITING FOR HUMAN SIGNATURES: {name}" in denied.stderr
+
+    spec = {"changeRequest": name, "reviewer": "bob", "decision": "Approve"}
+    spec["signature"] = cluster.signature("bob", request["spec"]["statement"])
+    file = tmp_path / "approval.json"
+    file.write_text(
+        json.dumps(manifest("Approval", f"{name}-bob", api=f"{OURS}/v1alpha1", spec=spec))
+    )
+    assert cluster.kubectl("kiro", "create", "-f", str(file)).returncode != 0
+    succeed(cluster, "bob", "create", "-f", str(file))
+    cluster.wait_for(name, "Approved")
+    succeed(cluster, "kiro", "delete", "namespace", namespace, "--wait=false")
+
+    for outcome in (("Refuse", "Pending"), ("Allow", "Approved")):
+        cluster.decided(
+            f"{outcome} for {name}",
+            lambda record, outcome=outcome: (
+                record.get("changeRequest") == name
+                and (record["decision"], record["reason"]) == outcome
+            ),
+        )
+
+
+def test_agents_deletion_of_a_secret_is_logged_as_an_attempt_without_contents(cluster):
+    namespace = cluster.namespace()
+    secret = manifest("Secret", "password", stringData={"key": "hunter2"})
+    cluster.api.create(path("secrets", namespace=namespace), secret)
+    cluster.api_as("rogue").delete(path("secrets", "password", namespace=namespace))
+
+    def logged():
+        return [
+            each
+            for each in cluster.attempts()
+            if (each["target"]["namespace"], each["operation"]) == (namespace, "DELETE")
+        ]
+
+    waiting.until(lambda: bool(logged()), "the deletion was to be logged")
+    [record] = logged()
+    assert (record["agents"], record["target"]["resource"]) == (["rogue"], "secrets")
+    assert "decision" not in record
+    assert not any(form in json.dumps(record) for form in ("hunter2", "aHVudGVyMg"))
