@@ -1,0 +1,68 @@
+"""Plays users' scripts against a plugin, and records the results of released ones.
+
+`python -m tests.compatibility.results COMMIT` writes results/COMMIT.json. Record each release once,
+and again only after adding a script.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, Final
+
+import yaml
+
+HERE: Final = Path(__file__).parent
+ROOT: Final = HERE.parents[1]
+RESULTS: Final = HERE / "results"
+SCRIPTS: Final[dict[str, str]] = yaml.safe_load((HERE / "scripts.yaml").read_text())
+_PLUGIN: Final = f'#!/bin/sh\nexec "{sys.executable}" -m countersign "$@"\n'
+_KUBECTL: Final = """#!/bin/sh
+[ "$1" = get ] && [ -n "$OUTCOME" ] || { echo "The connection to the server localhost:8080 was refused" >&2; exit 1; }
+echo '{"metadata": {"name": "'$3'", "uid": "'${REQUEST_UID:-1}'"}, "status": {"outcome": "'$OUTCOME'", "message": "."}}'
+"""
+"""It knows one change request, with the outcome $OUTCOME. Without that, there is no cluster."""
+
+
+def play(script: str, source: Path, folder: Path) -> dict[str, Any]:
+    """Exit code and standard output, with the package in `source`, and `folder` as the home."""
+    shutil.copytree(HERE / "stored/0fcfe43", folder, dirs_exist_ok=True)
+    (folder / "bin").mkdir()
+    for name, program in (("countersign", _PLUGIN), ("kubectl", _KUBECTL)):
+        (folder / "bin" / name).write_text(program)
+        (folder / "bin" / name).chmod(0o755)
+    done = subprocess.run(
+        ["sh", "-c", script],
+        cwd=folder,
+        env={
+            "HOME": str(folder),
+            "PATH": f"{folder}/bin{os.pathsep}{os.defpath}",
+            "PYTHONPATH": str(source),
+            "TZ": "UTC",
+            "LANG": "C.UTF-8",
+        },
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return {"code": done.returncode, "output": done.stdout}
+
+
+def record(commit: str) -> None:
+    with TemporaryDirectory() as folder:
+        archive = subprocess.check_output(["git", "archive", commit, "controller"], cwd=ROOT)
+        subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+        results = {
+            name: play(script, Path(folder, "controller"), Path(folder, str(number)))
+            for number, (name, script) in enumerate(SCRIPTS.items())
+        }
+    RESULTS.mkdir(exist_ok=True)
+    (RESULTS / f"{commit}.json").write_text(json.dumps(results, indent=2) + "\n")
+
+
+if __name__ == "__main__":
+    record(sys.argv[1])
