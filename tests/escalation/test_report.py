@@ -292,6 +292,7 @@ def test_nobody_vouches_for_a_login_with_a_persons_rights(cluster, subject, held
     cluster.story.change("agentidentities", "kiro", subjects=[subject])
     cluster.assess()
     assert cluster.held() == held
+    assert shown(cluster.operator.metrics)['countersign_agent_held{agent="kiro"}'] == 1
     cluster.granted.add("users")
     cluster.assess(after=PERIOD)
     assert cluster.held() == ("False", "CanImpersonate")

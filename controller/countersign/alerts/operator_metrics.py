@@ -62,7 +62,9 @@ class OperatorMetrics:
         for kind in ("agentidentities", "protectedenvironments", "reviewers"):
             self._weakened.labels(kind)
         self._held = gauge(
-            "countersign_agent_held", "1 if an agent has no direct bypass.", ["agent"]
+            "countersign_agent_held",
+            "1 if the operator found no direct bypass. It cannot see the permissions of an agent that uses a person's credentials.",
+            ["agent"],
         )
         self._satisfiable = gauge(
             "countersign_environment_satisfiable",

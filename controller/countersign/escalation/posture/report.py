@@ -139,9 +139,7 @@ class Postures:
             for name in known.keys() - found.keys():
                 del known[name]
         self._assessed = {key: value for key, value in self._assessed.items() if key[0] in found}
-        self._told.meter.postures(
-            {name: posture.held for name, posture in found.items() if posture.known}
-        )
+        self._told.meter.postures({name: posture.held for name, posture in found.items()})
 
     def _last_asked(self, identity: AgentIdentity) -> float:
         asked = self._asked.get(identity.meta.name)
