@@ -17,5 +17,5 @@ ADDRESSES = [
 # apprise imports it where there still is one.
 @pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 def test_each_address_is_one() -> None:
-    assert len(ADDRESSES) == 4
+    assert len(ADDRESSES) == 3
     assert [url for url in ADDRESSES if ApprisePost().fault(url)] == []

@@ -108,7 +108,10 @@ _KINDS: Final = (
         r"(?s)(?:---\s|- )?\w+:(?: .*)?\n.*jsonPayload:",
         "It looks like YAML: export JSON instead (--format=json)",
     ),
-    (r"\s*[\[{]", "It looks like JSON of something else"),
+    (
+        r"\s*[\[{]",
+        "It looks like JSON of something else: export the stdout of the pods countersign-webhook, with whole lines",
+    ),
 )
 
 

@@ -342,7 +342,7 @@ def _username_errors(
         if owner := taken.get(folded(username)):
             yield f"The username {username!r} belongs to the Reviewer {owner} already. Only one person may have a username, in upper or lower case."
         if names_a_machine(username) or names_a_machine(folded(username)):
-            yield f"The username {username!r} does not belong to a person. Register the name that the person logs in with."
+            yield f"The username {username!r} does not belong to a person. Register the name that `kubectl auth whoami` shows to that person. To register a ServiceAccount as an agent, use `add agent NAME --account NAMESPACE/NAME`."
         if isinstance(agent := snapshot.directory.identify(UserInfo(username)), Agent):
             if any(snapshot.identities[name].sponsor_from_username for name in agent.identities):
                 continue
