@@ -10,6 +10,7 @@ from countersign.cli.history_store import Choice, Store, look
 from countersign.history.plan import plan
 from countersign.kube.document import canonical, parse
 from countersign.webhook.evaluate import Judge, Terms
+from countersign.webhook.foresight import Foresight
 from countersign.webhook.parsers import WireParsers
 from countersign.webhook.recorder import Recorder
 from countersign.webhook.road import Road
@@ -46,7 +47,7 @@ class Kept:
             HandClock(self.world),
             CollectorRegistry(),
             namespace="countersign",
-            judge=judge,
+            is_decided=Foresight(self.story.main.outside, judge, self.story.main.review).is_decided,
             road=road,
             **options,
         )

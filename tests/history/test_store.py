@@ -15,8 +15,6 @@ from countersign.cli.doctor import _history
 from countersign.cli.history_store import Store
 from countersign.decision.answer import Reason
 from countersign.history.entry import Entry, Place, parse_entry
-from countersign.http.admission_review import ReviewRefused
-from countersign.kube.api import ApiError
 from countersign.operator.history_shown import Shown
 from countersign.policies.objects import Site, root_of
 from countersign.webhook.app import _only_at
@@ -25,10 +23,7 @@ from tests.operator._keeping import DAY, annotate, see
 from tests.support.objects import HOUR, KIRO, MINUTE, NOW
 from tests.support.operator import Operator
 from tests.support.replicas import KIRO_USER
-from tests.support.world import path_of
 from tests.webhook._reviews import approved
-
-WRITE = ("POST", path_of("configmaps", namespace=STORE))
 
 
 def noise(size):
@@ -143,16 +138,6 @@ def test_what_is_not_kept(kept):
     assert kept.changes() == []
 
 
-def test_only_controllers_wait_and_only_for_a_fault_that_passes(kept):
-    kept.create()
-    kept.api.failing[WRITE] = ApiError(429, "busy")
-    assert kept.delete(stored=False)["allowed"]
-    with pytest.raises(ReviewRefused):
-        kept.delete(by=COLLECTOR)
-    kept.api.failing[WRITE] = ApiError(403, "exceeded quota")
-    assert kept.delete(by=COLLECTOR)["allowed"]
-
-
 @pytest.mark.parametrize("flood", ["updates", "deletions"])
 def test_seventy_large_changes_push_out_no_key_and_nothing_of_others(kept, flood):
     kept.create("key", "secrets", data={"a": "the only copy"})
@@ -198,15 +183,18 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
         operator.records,
         site=lambda: Site("u", "countersign", "", b"", mutating=True),
         wake=lambda: None,
+        deleted_at=operator.room.deleted_at,
     )
     operator.follows = shown.follows
 
-    def waiting():
+    def entries():
         operator.look(shown)
-        entries = world.objects[f"{root_of('ValidatingWebhookConfiguration')}/{STORE}"]["webhooks"]
+        return world.objects[f"{root_of('ValidatingWebhookConfiguration')}/{STORE}"]["webhooks"]
+
+    def waiting():
         return [
             each["namespaceSelector"]["matchExpressions"][0]["values"]
-            for each in entries
+            for each in entries()
             if each["failurePolicy"] == "Fail" and not each["objectSelector"]
         ]
 
@@ -230,11 +218,15 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
         "payments",
         lambda each: each["metadata"].update(deletionTimestamp="2026-11-22T12:00:02Z"),
     )
-    see(operator, after=DAY)
+    see(operator, after=59 * MINUTE)
     assert waiting() == [["payments"]]
+    see(operator, after=2 * MINUTE)
+    assert waiting() == []
+    [overdue] = [each for each in entries() if each["name"].startswith("namespaces-overdue.")]
+    assert (overdue["failurePolicy"], "username" in str(overdue)) == ("Ignore", False)
     world.delete("namespaces", "payments")
     world.create("namespaces", "payments")
-    assert waiting() == []
+    assert not [each for each in entries() if each["name"].startswith("namespaces")]
 
 
 async def test_the_history_answers_only_at_its_whole_path(kept):

@@ -41,6 +41,14 @@ groups:
       summary: '{{ $labels.pod }} cannot write its decision log'
       description: 'It refuses all guarded requests, since it cannot record them. The node''s disk is full, or its log collector is stuck.'
       runbook: docs/operations.md#countersigndecisionnotrecorded
+  - alert: CountersignHistoryUnwritable
+    expr: max(countersign_history_unwritable) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: 'Countersign cannot write its history'
+      description: 'What agents change now cannot be undone, and deletions that were approved as restorable do not begin. The condition HistoryWritable of the environment default says why.'
+      runbook: docs/operations.md#countersignhistoryunwritable
   - alert: CountersignDecidesSlowly
     expr: histogram_quantile(0.99, sum by (le) (rate(countersign_decision_seconds_bucket[10m]))) > 2
     for: 10m

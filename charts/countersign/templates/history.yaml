@@ -7,8 +7,9 @@ metadata:
   labels:
     {{- include "countersign.labels" . | nindent 4 }}
     pod-security.kubernetes.io/enforce: restricted
+    velero.io/exclude-from-backup: "true"
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "countersign.kept" . | nindent 4 }}
 ---
 # The webhook adds to the history, and reads no Secret of it. It looks for an entry that people ask to discard.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -26,7 +27,7 @@ rules:
   resources: [secrets]
   verbs: [create]
 ---
-# The operator makes room, and reads no Secret either.
+# The operator evicts entries, and reads no Secret either. It creates Secrets only as dry runs, for its trial write.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -40,7 +41,7 @@ rules:
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [delete]
+  verbs: [create, delete]
 ---
 # The webhook looks for the record of a deletion that people ask to discard.
 apiVersion: rbac.authorization.k8s.io/v1

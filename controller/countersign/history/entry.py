@@ -90,10 +90,11 @@ class Place(NamedTuple):  # dataclasses would take the plugin 20 ms to load
 class Entry(NamedTuple):
     """`agents`: the requester's identities. `based_on`: the resourceVersion before the change.
 
+    `terminating`: the object was deleted while its namespace was being deleted.
+
     `owners`: UIDs. `size`: of the packed body. `lost`: why there is no body, or "".
 
-    The body of a deletion is {"object": …}, of an update {"fields": […]} (history/fields.py), of a
-    creation {"digest": …}.
+    history/bodies.py describes the body.
     """
 
     name: str
@@ -110,6 +111,7 @@ class Entry(NamedTuple):
     size: int = 0
     sealed: bool = False
     lost: str = ""
+    terminating: bool = False
 
     @property
     def by(self) -> str:
@@ -131,6 +133,7 @@ class Entry(NamedTuple):
             "size": self.size,
             "sealed": self.sealed,
             "lost": self.lost,
+            **({"terminating": True} if self.terminating else {}),
         }
 
     def metadata(self) -> Json:
@@ -166,6 +169,7 @@ def parse_entry(document: JsonObject) -> Entry | None:
             size=int(head["size"]),
             sealed=head["sealed"] is True,
             lost=text(head, "lost"),
+            terminating=head.get("terminating") is True,
         )
     except (ValueError, KeyError, TypeError):
         return None

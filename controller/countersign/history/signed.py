@@ -4,7 +4,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from countersign.history.entry import DELETE, Entry
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.times import parse_time
 
 
@@ -12,7 +12,8 @@ class Signed(NamedTuple):
     """The member `history` of a record. `uids`: of the target, and of the namespaces that it owns.
 
     `since`: when somebody asked. `usable`: when the last deletion that the signatures allow has
-    begun. `unused`: the target was still there then.
+    begun. `unused`: the target was still there then. `promised`: reviewers were told that its
+    objects can be restored.
     """
 
     uids: frozenset[str]
@@ -20,6 +21,7 @@ class Signed(NamedTuple):
     since: datetime
     usable: datetime
     unused: bool
+    promised: bool = True
 
     def touches(self, entry: Entry) -> bool:
         return not self.uids.isdisjoint((entry.uid, entry.namespace_uid, *entry.owners))
@@ -27,7 +29,7 @@ class Signed(NamedTuple):
     def has(self, entry: Entry) -> bool:
         if entry.operation != DELETE or entry.at < self.since or not self.touches(entry):
             return False
-        if not entry.by:  # controllers may take days
+        if not entry.by or entry.terminating:  # controllers may take days
             return entry.at <= self.usable or not self.unused
         return entry.at <= self.usable and (
             entry.username == self.requester or entry.uid in self.uids
@@ -40,5 +42,10 @@ def signed_in(told: JsonObject, *, unused: bool) -> Signed | None:
         return None
     since, usable = (parse_time(text(told, "history", member)) for member in ("since", "usable"))
     return Signed(
-        frozenset(items(told, "history", "uids")), text(told, "requester"), since, usable, unused
+        frozenset(items(told, "history", "uids")),
+        text(told, "requester"),
+        since,
+        usable,
+        unused,
+        promised=mapping(told, "history").get("promised") is not False,
     )

@@ -11,7 +11,7 @@ from typing import Final
 
 from countersign.cluster_state.views import Watches
 from countersign.decision.snapshot import Snapshot
-from countersign.history.entry import REACH, Entry, parse_entry, store_of
+from countersign.history.entry import DELETE, REACH, Entry, parse_entry, store_of
 from countersign.history.room import SIGNED, giving_way
 from countersign.history.signed import Signed, signed_in
 from countersign.kube.api import Api, Clock, NotFoundError
@@ -47,14 +47,31 @@ class Room:
         self._root = f"/api/v1/namespaces/{store_of(namespace)}"
         self.path = f"{self._root}/configmaps"
         self._entries: dict[str, Entry] = {}
+        self._deleted: dict[str, datetime] = {}  # by the object's UID
         self._due: datetime | None = None
 
     def hear(self, event: str, document: JsonObject) -> None:
         entry = None if event == "DELETED" else parse_entry(document)
         if entry is None:
-            self._entries.pop(name_of(document), None)
-        else:
-            self._entries[entry.name] = entry
+            self._forget(name_of(document))
+            return
+        self._entries[entry.name] = entry
+        if entry.operation == DELETE:
+            self._deleted[entry.uid] = max(entry.at, self._deleted.get(entry.uid, entry.at))
+
+    def _forget(self, name: str) -> None:
+        entry = self._entries.pop(name, None)
+        if entry and self._deleted.get(entry.uid) == entry.at:
+            del self._deleted[entry.uid]
+
+    def entries(self) -> list[Entry]:
+        """Raises UnableError while the watch does not show all of them."""
+        self._watches.check([self.path])
+        return list(self._entries.values())
+
+    def deleted_at(self, uid: str) -> datetime | None:
+        """When the deletion of this object was last recorded."""
+        return self._deleted.get(uid)
 
     async def erase(self, record: KeptRecord) -> None:
         """Delete all that is kept of a discarded target, also its earlier changes.
@@ -127,9 +144,12 @@ class Room:
             )
 
     async def _delete(self, entry: Entry) -> None:
+        if entry.sealed:  # by name: a restore from a backup drops the Secret's owner
+            with suppress(NotFoundError):
+                await self._api.delete(f"{self._root}/secrets/{entry.name}")
         with suppress(NotFoundError):
             await self._api.delete(f"{self.path}/{entry.name}")
-        self._entries.pop(entry.name, None)
+        self._forget(entry.name)
 
     async def _note_reach(self, pushed: Sequence[tuple[Entry, str]]) -> None:
         try:

@@ -3,6 +3,7 @@ servers show to it.
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -12,7 +13,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.history.entry import NAME, store_of
 from countersign.history.signed import signed_in
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, items, name_of, text, uid_of
+from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text, uid_of
 from countersign.kube.errors import UnableError
 from countersign.kube.owner import ChartRole
 from countersign.operator.kept_objects import KeptObjects
@@ -33,10 +34,14 @@ _LEARNING: Final = 2.0  # seconds until every API server has heard of a new conf
 _LOOK_EVERY: Final = timedelta(seconds=4)  # for new API groups
 # After the signatures' end, for an owner's finalizers and the garbage collector.
 _COLLECTING: Final = timedelta(hours=1)
+_MOST_WAITING: Final = timedelta(hours=1)  # of a deletion that has begun, for the history
 
 
 class Shown:
-    """`site`: None until the guards were compiled. `keeps`: whether the history is switched on."""
+    """`site`: None until the guards were compiled. `keeps`: whether the history is switched on.
+
+    `deleted_at`: when the deletion of the object with this UID began, if the history knows that.
+    """
 
     def __init__(
         self,
@@ -47,6 +52,7 @@ class Shown:
         *,
         site: Callable[[], Site | None],
         wake: Callable[[], object],
+        deleted_at: Callable[[str], datetime | None],
         keeps: bool = True,
     ) -> None:
         self._api = api
@@ -55,6 +61,7 @@ class Shown:
         self._site = site
         self._wake = wake
         self._keeps = keeps
+        self._deleted_at = deleted_at
         self._written: JsonObject = {}
         self._since: dict[str, float] = {}  # by record
         self._fault = ""
@@ -86,7 +93,7 @@ class Shown:
         site, now = self._site(), self._clock.now()
         if site is None:
             return now + timedelta(seconds=0.5)
-        records, signed = self._signed_away(snapshot, now)
+        records, waiting, overdue = self._signed_away(snapshot, now)
         holds_people = any(
             each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
             for each in snapshot.environments.values()
@@ -110,7 +117,13 @@ class Shown:
             raise UnableError(self._fault)
         entries = (
             keeping_entries(
-                site, self._dealt[1], self._groups[1], signed, path=path, holds_people=holds_people
+                site,
+                self._dealt[1],
+                self._groups[1],
+                waiting,
+                overdue=overdue,
+                path=path,
+                holds_people=holds_people,
             )
             if self._keeps
             else []
@@ -147,9 +160,13 @@ class Shown:
             )
         self._written = wanted
 
-    def _signed_away(self, snapshot: Snapshot, now: datetime) -> tuple[set[str], SignedAway]:
-        """The records whose deletions may begin or are under way, and what they delete."""
-        records, namespaces, owners, around = (set[str]() for _ in range(4))
+    def _signed_away(
+        self, snapshot: Snapshot, now: datetime
+    ) -> tuple[set[str], SignedAway, SignedAway]:
+        """The records whose deletions may begin; the deletions that wait for the history, and those
+        that are recorded without waiting.
+        """
+        records, waiting, overdue = set[str](), SignedAway(), SignedAway()
         by_uid = (
             {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
             if self._objects.records
@@ -161,21 +178,36 @@ class Shown:
             may_begin = (
                 not (record.unused or record.revoked or record.undo) and now <= signed.usable
             )
-            namespaces |= {
-                by_uid[uid].name
-                for uid in signed.uids
-                if uid in by_uid and (may_begin or (by_uid[uid].deleting and not record.unused))
-            }
-            kind = GroupResource(
-                text(record.told, "target", "group"), text(record.told, "target", "resource")
+            deleted = SignedAway(
+                frozenset(
+                    by_uid[uid].name
+                    for uid in signed.uids
+                    if uid in by_uid and (may_begin or (by_uid[uid].deleting and not record.unused))
+                )
+            )
+            target = mapping(record.told, "target")
+            kind, uid = (
+                GroupResource(text(target, "group"), text(target, "resource")),
+                text(target, "uid"),
             )
             if (
                 now <= signed.usable + _COLLECTING
                 and kind != NAMESPACES
                 and takes_others_along(kind)
             ):
-                owners.add(text(record.told, "target", "uid"))
-                around.add(text(record.told, "target", "namespace"))
+                deleted = replace(
+                    deleted, owners=frozenset({uid}), around=frozenset({text(target, "namespace")})
+                )
+            recorded = self._deleted_at(uid)
+            began = (
+                recorded
+                if recorded and signed.since <= recorded <= signed.usable
+                else signed.usable
+            )
+            if signed.promised and now < began + _MOST_WAITING:
+                waiting |= deleted
+            else:
+                overdue |= deleted
             if may_begin:
                 records.add(name)
-        return records, SignedAway(*map(frozenset, (namespaces, owners, around)))
+        return records, waiting, overdue

@@ -15,15 +15,24 @@ from countersign.cluster_state.views import LiveLook
 from countersign.decision.kept_data import kept_for, takes_others_along
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import Json, uid_of
+from countersign.kube.document import Json, mapping, uid_of
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time
+from countersign.operator.kept_inventory import take_inventory
 from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.operator.kept_own_work import OwnVolumes
 from countersign.operator.kept_release import IN_FLIGHT, Release
-from countersign.operator.kept_words import balancers, in_history, not_in_history, sentence, unkept
+from countersign.operator.kept_words import (
+    balancers,
+    in_history,
+    in_volumes,
+    not_in_history,
+    unkept,
+    unwritable,
+)
 from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, fixed_losses
 from countersign.resources.kept import RETAIN, KeptRecord, ListedVolume, Volume, as_listed
+from countersign.resources.retention import Retention
 from countersign.resources.types import ChangeRequest, Target
 
 _SECONDS: Final = 10.0
@@ -40,6 +49,8 @@ class History:
     """Whether it will see all that goes with the deletion of this change request."""
     erase: Callable[[KeptRecord], Awaitable[None]]
     """Deletes what it has of a record."""
+    fault: Callable[[], Awaitable[str]]
+    """Why it cannot be written, by a recent trial write; "" if it can."""
 
 
 class KeptDeletions:
@@ -64,30 +75,56 @@ class KeptDeletions:
 
     async def planned(
         self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
-    ) -> str:
-        """A sentence for reviewers that says what would be kept. Raises CountersignError."""
+    ) -> Retention:
+        """What would be kept if the history can be written. Raises CountersignError."""
         self._objects.check()
         span, target = kept_for(request, snapshot), request.target
         if self._objects.is_ours(target):
-            return "Lost for good: all that Countersign keeps under this name. Nobody can undo it then."
+            return Retention(
+                lost=("all that Countersign keeps under this name. Nobody can undo it then",)
+            )
         lost = [*balancers(losses), *await unkept(self._api, self._objects.volumes, target)]
         if span:
             lost += await not_in_history(
                 self._api, target, keeps=self._history.keeps, secrets=self._history.secrets
             )
-        when = f"for {render_duration(span)} after the deletion" if span else ""
-        return sentence(when, self._in_history(target), await self._going(request), lost)
+        volumes = in_volumes(await self._going(request))
+        if not span:
+            return Retention(lost=(*filter(None, [volumes]), *lost))
+        return Retention(
+            render_duration(span), None, volumes, self._in_history(target), tuple(lost)
+        )
+
+    async def store_fault(self) -> str:
+        return await self._history.fault()
+
+    def needs_store(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
+        """Whether the history is meant to record the objects of this deletion."""
+        return bool(
+            self._in_history(request.target)
+            and not self._objects.is_ours(request.target)
+            and kept_for(request, snapshot)
+        )
+
+    def revised(
+        self, request: ChangeRequest, snapshot: Snapshot, retention: Retention, *, writable: bool
+    ) -> Retention:
+        """Promise the objects only while the history can be written."""
+        warning = unwritable(request.target)
+        lost = tuple(each for each in retention.lost if each != warning)
+        if not writable:
+            return retention._replace(objects="", lost=(warning, *lost))
+        if lost == retention.lost:
+            return retention
+        span = "" if retention.until else render_duration(kept_for(request, snapshot))
+        return retention._replace(span=span, objects=self._in_history(request.target), lost=lost)
 
     def _in_history(self, target: Target) -> str:
         return in_history(target, secrets=self._history.secrets) if self._history.keeps else ""
 
     def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the deletion may begin, once `keep` has returned. Raises UnableError."""
-        if (
-            not kept_for(request, snapshot)
-            or not self._in_history(request.target)
-            or self._objects.is_ours(request.target)
-        ):
+        if not self.needs_store(request, snapshot):
             return True
         return not takes_others_along(request.target.kind) or self._history.follows(
             request.meta.name
@@ -99,13 +136,14 @@ class KeptDeletions:
         signers: Sequence[str],
         usable_until: datetime,
         snapshot: Snapshot,
-        planned: str,
-        losses: Sequence[str],
-    ) -> str:
+        planned: Retention,
+        *,
+        promised: bool,
+    ) -> Retention:
         """Keep the data of an approved deletion.
 
-        Call it again for data that was added since. Returns a sentence for people. Raises
-        CountersignError.
+        Call it again for data that was added since. `promised`: whether reviewers were told that
+        its objects can be restored. Raises CountersignError.
         """
         self._objects.check()
         name, span = request.meta.name, kept_for(request, snapshot)
@@ -124,6 +162,7 @@ class KeptDeletions:
             or record.until < until
             or record.unused
             or "history" not in record.told
+            or mapping(record.told, "history").get("promised", True) != promised
             or not {each.name for each in going} <= listed
         ):
             owned = [
@@ -140,6 +179,7 @@ class KeptDeletions:
                 "uids": [request.target.uid, *owned],
                 "since": render_time(since),
                 "usable": render_time(usable),
+                **({} if promised else {"promised": False}),
             }
             await self._write(
                 request,
@@ -156,13 +196,11 @@ class KeptDeletions:
             for each in self._objects.volumes.values()
             if each in going or (each.mark and each.mark.record == name)
         ]
-        _, _, lost = planned.partition(" Lost for good: ")
-        lost_for_good = [lost.removesuffix(".")] if lost else balancers(losses)
-        return sentence(
-            f"until {until.date().isoformat()}",
-            self._in_history(request.target),
-            kept,
-            lost_for_good,
+        return Retention(
+            until=until.date(),
+            volumes=in_volumes(kept),
+            objects=self._in_history(request.target),
+            lost=planned.lost,
         )
 
     def has(self, request: ChangeRequest) -> bool:
@@ -238,7 +276,13 @@ class KeptDeletions:
             ],
             **terms,
         }
-        await self._objects.write(name, said, claims, request.environments)
+        # Taken once: a later one could miss what the deletion has already removed.
+        inventory = (
+            await take_inventory(self._api, self._live, target)
+            if (record is None or record.unused) and self._in_history(target)
+            else []
+        )
+        await self._objects.write(name, said, claims, request.environments, inventory)
 
     def _must_take(self, volume: Volume, record: str, until: datetime) -> bool:
         """Whether the volume is not kept for this record yet.

@@ -14,6 +14,7 @@ from countersign.cluster_state.informer import version_number
 from countersign.cluster_state.views import Watches
 from countersign.history.entry import Place, pack, store_of
 from countersign.history.fields import APPLIED
+from countersign.history.inventory import Seen, parse_inventory, render_inventory
 from countersign.history.kinds import CLAIMS
 from countersign.history.manifests import manifest
 from countersign.kube.api import Api, ConflictError, NotFoundError
@@ -28,6 +29,8 @@ from countersign.kube.document import (
 )
 from countersign.kube.times import render_time
 from countersign.resources.kept import (
+    INVENTORY,
+    LOST,
     OBJECTS,
     RETAIN,
     KeptMark,
@@ -152,13 +155,19 @@ class KeptObjects:
         )
 
     async def write(
-        self, name: str, said: Json, claims: Iterable[JsonObject], environments: Iterable[str]
+        self,
+        name: str,
+        said: Json,
+        claims: Iterable[JsonObject],
+        environments: Iterable[str],
+        inventory: Sequence[Seen] = (),
     ) -> None:
         """Write a record. The manifests that it has stay, since their objects may no longer exist.
 
         Raises ApiError.
 
         `claims`: as they are stored. `undo` creates them again, to get the volumes back.
+        Without an `inventory`, the record keeps the one that it has.
         """
         before = (
             text(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS)
@@ -182,7 +191,10 @@ class KeptObjects:
                 "labels": {LABEL_KEPT: "true"},
                 "annotations": notes,
             },
-            "data": {"record": canonical(said)},
+            "data": {
+                "record": canonical(said),
+                **({INVENTORY: render_inventory(inventory)} if inventory else {}),
+            },
             "binaryData": {OBJECTS: base64.b64encode(copies).decode("ascii")},
         }
         try:
@@ -199,6 +211,19 @@ class KeptObjects:
         note = {annotation: render_time(at)}
         answer = await self._api.patch(
             f"{self._path}/{record.name}", {"metadata": {"uid": record.uid, "annotations": note}}
+        )
+        self._hear_record("MODIFIED", answer)
+
+    async def inventory(self, record: KeptRecord) -> list[Seen]:
+        """A live read, since inventories are too large to remember. Raises ApiError."""
+        live = await self._api.get(f"{self._path}/{record.name}")
+        return parse_inventory(text(live, "data", INVENTORY))
+
+    async def note_lost(self, record: KeptRecord, lost: Sequence[str]) -> None:
+        """Raises ApiError."""
+        answer = await self._api.patch(
+            f"{self._path}/{record.name}",
+            {"metadata": {"uid": record.uid}, "data": {LOST: canonical(list(lost))}},
         )
         self._hear_record("MODIFIED", answer)
 

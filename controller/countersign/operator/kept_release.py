@@ -22,6 +22,7 @@ from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.kept import KeptRecord, ListedVolume, Volume
 from countersign.resources.names import ANNOTATION_UNDONE, ANNOTATION_UNUSED, UNDONE
 from countersign.resources.outcomes import Outcome
+from countersign.resources.retention import Retention, released_at, restored_at
 from countersign.resources.types import ChangeRequest, Target
 
 _log = logging.getLogger(__name__)
@@ -33,6 +34,9 @@ _AFTER_DISCARD: Final = timedelta(minutes=1)
 IN_FLIGHT: Final = timedelta(minutes=1)
 # While an undo has not ended, its data stays this much longer.
 _WHILE_UNDOING: Final = timedelta(days=1)
+# After an undo, people may delete what was restored and begin again. Then the volumes get their old
+# reclaim policy back.
+_AFTER_UNDO: Final = timedelta(hours=1)
 
 
 class Release:
@@ -100,13 +104,17 @@ class Release:
             self._discarded[name] = now
             await self._erase(record)
             await for_each(volumes, self._let_go)
-            await self._end(record, request, f"No longer kept since {render_time(now)}.")
+            await self._end(record, request, released_at(render_time(now)))
         elif now >= until:
             await for_each(volumes, self._pass_on)
-            await self._end(record, request, f"No longer kept since {render_time(now)}.")
+            await self._end(record, request, released_at(render_time(now)))
         elif record and record.undo:
             if not record.undone:
                 await self._bring_back(record, request, now)
+            elif now >= record.undone + _AFTER_UNDO:
+                await for_each(
+                    [each for each in volumes if await self._has_its_claim(each)], self._let_go
+                )
         elif (
             request and not (record and record.unused) and await self._was_never_made(request, now)
         ):
@@ -124,10 +132,10 @@ class Release:
         if len(unmade) < len(volumes):
             return
         if record and request.target.kind == NAMESPACES:
-            await self._tell(request, "")
+            await self._tell(request, Retention())
             await self._objects.note(record, ANNOTATION_UNUSED, self._clock.now())
         else:
-            await self._end(record, request, "")
+            await self._end(record, request, Retention())
 
     async def _pass_on(self, volume: Volume) -> None:
         """One record no longer keeps the volume. If another one still does, that one gets it."""
@@ -223,7 +231,7 @@ class Release:
                 )
         if not left:
             await self._objects.note(record, ANNOTATION_UNDONE, now)
-            await self._tell(request, f"Brought back at {render_time(now)}.")
+            await self._tell(request, restored_at(render_time(now)))
 
     def _has_moved_on(self, volume: Volume, listed: ListedVolume, record: KeptRecord) -> bool:
         """Whether the volume came back, and was signed away again."""
@@ -280,7 +288,7 @@ class Release:
                 )
 
     async def _end(
-        self, record: KeptRecord | None, request: ChangeRequest | None, said: str
+        self, record: KeptRecord | None, request: ChangeRequest | None, said: Retention
     ) -> None:
         if record is not None:
             if record.undo:
@@ -288,6 +296,8 @@ class Release:
             await self._objects.forget(record)
         await self._tell(request, said)
 
-    async def _tell(self, request: ChangeRequest | None, said: str) -> None:
+    async def _tell(self, request: ChangeRequest | None, said: Retention) -> None:
         if request is not None:
-            await self._statuses.report(Report("changerequests", request.meta, (), {"kept": said}))
+            await self._statuses.report(
+                Report("changerequests", request.meta, (), {"kept": said.render()})
+            )

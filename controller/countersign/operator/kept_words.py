@@ -29,20 +29,20 @@ _SECONDS: Final = 10.0
 _MOST_NAMED: Final = 5
 
 
-def sentence(when: str, objects: str, volumes: Sequence[Volume], lost: Iterable[str]) -> str:
-    """What is kept, and what is lost.
+def in_volumes(volumes: Sequence[Volume]) -> str:
+    """How many, and how large together; "" for none."""
+    count = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}"
+    return f"{count}, {_size(volumes)}" if volumes else ""
 
-    `when`: for how long it is kept; "" if nothing is kept. `objects`: see `in_history`.
-    """
-    disks = (
-        f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}, {_size(volumes)}"
-        if volumes
-        else ""
+
+def unwritable(target: Target) -> str:
+    """What is lost while the history cannot be written."""
+    what = (
+        "every object in it, including Secrets"
+        if target.kind == NAMESPACES
+        else "the object and anything that it owns"
     )
-    gone = [*([disks] if disks and not when else []), *lost]
-    what = "; ".join(filter(None, (disks, objects)))
-    kept = f"Kept {when}: {what}." if when and what else ""
-    return " ".join(filter(None, (kept, f"Lost for good: {'; '.join(gone)}." if gone else "")))
+    return f"{what}, because the history cannot be written"
 
 
 def in_history(target: Target, *, secrets: bool) -> str:

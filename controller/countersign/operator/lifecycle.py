@@ -8,7 +8,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -24,6 +24,7 @@ from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.operator.impact import ApiImpact
 from countersign.operator.kept_deletions import KeptDeletions
+from countersign.operator.kept_promise import is_promised, store_condition
 from countersign.operator.request_status import (
     NOT_NEEDED,
     End,
@@ -40,6 +41,7 @@ from countersign.resources.digests import digest_deleted, digest_written
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.names import API_ROOT
 from countersign.resources.outcomes import Outcome, ReviewerVerdict
+from countersign.resources.retention import Retention, parse_retention
 from countersign.resources.types import Approval, ChangeRequest, Registration
 
 _log = logging.getLogger(__name__)
@@ -116,6 +118,7 @@ class Lifecycle:
         # By the UID of a setting: the digests `old` that an update and a deletion would have now.
         self._current: dict[str, tuple[str, str]] = {}
         self._rests: dict[str, _Rest] = {}
+        self._store_fault = ""  # why the history cannot be written, as of this round
         self._settings: Snapshot | None = None  # each change of a setting creates a new snapshot
         # Namespaces with an open request for an update, and the digests after that update.
         self._asked: Collection[tuple[str, str]] = ()
@@ -172,8 +175,10 @@ class Lifecycle:
         for (name, digest), seen in self._lately:
             if (name, digest) in self._asked:
                 self._written[digest] = max(seen, self._written.get(digest, seen))
-        if self._settings is not snapshot:
+        fault = await self._kept.store_fault()
+        if self._settings is not snapshot or bool(fault) != bool(self._store_fault):
             self._settings, self._rests = snapshot, {}
+        self._store_fault = fault
         began = self._clock.monotonic()
         for request, of in await self._due(snapshot, now):
             name = request.meta.name
@@ -237,18 +242,37 @@ class Lifecycle:
             impact = {key: before[key] for key in ("impact", "losses", "kept") if key in before}
         else:
             impact = await self._impact_of(request, snapshot, now)
+        needs_store = (
+            "kept" in impact
+            and end.outcome not in _ENDED
+            and self._kept.needs_store(request, snapshot)
+        )
+        conditions = store_condition(before, self._store_fault) if needs_store else ()
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
             end, impact = await self._keep(
-                request, state, end, impact, snapshot, was_approved=outcome == Outcome.APPROVED
+                request,
+                state,
+                end,
+                impact,
+                snapshot,
+                was_approved=outcome == Outcome.APPROVED,
+                promised=is_promised(conditions),
             )
+        if needs_store:
+            retention = self._kept.revised(
+                request,
+                snapshot,
+                parse_retention(text(impact, "kept")),
+                writable=not self._store_fault,
+            )
+            impact = {**impact, "kept": retention.render()}
         if end is _PREPARING:
             return now + _LOOK_EVERY_APPROVED / 4
         if "review" not in before and "losses" in impact and end.outcome not in _ENDED:
             impact = {**impact, "review": await self._impact.review(request, snapshot, now)}
-        if (
-            await self._statuses.report(request_report(request, state, end, impact))
-            and outcome != end.outcome
-        ):
+        report = request_report(request, state, end, impact)
+        report = replace(report, conditions=(*report.conditions, *conditions))
+        if await self._statuses.report(report) and outcome != end.outcome:
             await self._notices.tell(notice_of(request, end))
         watched = (
             request.operation == "DELETE"
@@ -283,17 +307,18 @@ class Lifecycle:
         snapshot: Snapshot,
         *,
         was_approved: bool,
+        promised: bool,
     ) -> tuple[End, JsonObject]:
         """Keep the data before the deletion counts as approved.
 
         Until then, the webhook refuses the deletion.
         """
-        said, usable_until = text(impact, "kept"), state.tally.usable_until
+        said, usable_until = parse_retention(text(impact, "kept")), state.tally.usable_until
         if end.outcome is Outcome.APPROVED and usable_until is not None:
             signed = signers(request, state, snapshot)
             try:
                 said = await self._kept.keep(
-                    request, signed, usable_until, snapshot, said, items(impact, "losses")
+                    request, signed, usable_until, snapshot, said, promised=promised
                 )
                 if not was_approved and not self._kept.is_ready(request, snapshot):
                     end = _PREPARING
@@ -307,10 +332,11 @@ class Lifecycle:
         elif self._kept.has(request):
             pass  # if nobody has made the deletion, the sentence goes with the data
         elif end.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
-            said = ""  # nobody has made the deletion
+            said = Retention()  # nobody has made the deletion
         elif not was_approved:  # the deletion was made before the operator could keep any volume
-            said = said[said.find("Lost for good") :] if "Lost for good" in said else ""
-        return end, {**impact, **({"kept": said} if said or "kept" in impact else {})}
+            said = Retention(lost=said.lost)
+        sentence = said.render()
+        return end, {**impact, **({"kept": sentence} if sentence or "kept" in impact else {})}
 
     async def _impact_of(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
@@ -335,7 +361,7 @@ class Lifecycle:
                 error,
             )
             return {}
-        return {"impact": dict(impact), "losses": list(losses), "kept": kept}
+        return {"impact": dict(impact), "losses": list(losses), "kept": kept.render()}
 
     async def _look(
         self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime

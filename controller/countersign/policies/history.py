@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.decision.snapshot import Snapshot
-from countersign.history.entry import CONTROLLERS, HEAD, LABEL_ASIDE, NAME, store_of
-from countersign.history.kinds import CORE, UNSEEN_GROUPS
+from countersign.history.entry import HEAD, LABEL_ASIDE, NAME, store_of
+from countersign.history.kinds import CORE, UNSEEN_GROUPS, is_custom
 from countersign.history.plan import MANAGER
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.document import Json
@@ -68,6 +68,16 @@ class SignedAway:
     owners: frozenset[str] = frozenset()
     around: frozenset[str] = frozenset()
 
+    def __or__(self, other: "SignedAway") -> "SignedAway":
+        return SignedAway(
+            self.namespaces | other.namespaces,
+            self.owners | other.owners,
+            self.around | other.around,
+        )
+
+
+_NOTHING: Final = SignedAway()
+
 
 def path_for(snapshot: Snapshot, own_namespace: str) -> str:
     """It contains the UID of the store.
@@ -118,8 +128,10 @@ def keeping_entries(
     *,
     path: str,
     holds_people: bool,
+    overdue: SignedAway = _NOTHING,
 ) -> list[Json]:
-    """`served`: the cluster's API groups.
+    """`served`: the cluster's API groups. The deletions of `signed` wait until they are recorded;
+    those of `overdue` go on if that fails.
 
     A rule for all groups would make every Lease, Event and access review pay for our conditions.
     """
@@ -131,11 +143,10 @@ def keeping_entries(
         _WRITES,
     )
     labelled = [Rule(group, resources, _WRITES).body() for group, resources in _LABELLED.items()]
+    scales = [_SCALES.body(), *_custom_scales(groups)]
     entries = []
     for index, shard in enumerate(shards):
-        entries.append(
-            _entry(site, f"agents-{index}", [*deleted, *plain, _SCALES.body()], shard.only)
-        )
+        entries.append(_entry(site, f"agents-{index}", [*deleted, *plain, *scales], shard.only))
         entries.append(
             _entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site))
         )
@@ -146,7 +157,7 @@ def keeping_entries(
             _entry(
                 site,
                 "people",
-                [*_rules(CORE, groups, [*_WRITES, "DELETE"]), _SCALES.body()],
+                [*_rules(CORE, groups, [*_WRITES, "DELETE"]), *scales],
                 is_human(),
                 *no_agent,
                 namespaceSelector=held,
@@ -173,13 +184,27 @@ def keeping_entries(
     )
     return [
         {**each, "clientConfig": client(site, path)}
-        for each in (*entries, *_signed_away(site, groups, signed))
+        for each in (
+            *entries,
+            *_signed_away(site, groups, signed, waits=True),
+            *_signed_away(site, groups, overdue, waits=False),
+        )
     ]
 
 
-def _signed_away(site: Site, groups: Sequence[str], signed: SignedAway) -> list[Json]:
+def _custom_scales(groups: Sequence[str]) -> list[Json]:
+    """`*` matches no subresource."""
+    custom = [each for each in groups if is_custom(each)]
+    return [{**Rule("", ["*/scale"], ["UPDATE"]).body(), "apiGroups": custom}] if custom else []
+
+
+def _signed_away(
+    site: Site, groups: Sequence[str], signed: SignedAway, *, waits: bool
+) -> list[Json]:
+    """In a namespace, every deleter is recorded: Flux prunes while Kubernetes empties it."""
     ours, entries = {site.namespace, store_of(site.namespace)}, []
-    waits = {"failurePolicy": "Fail", "timeoutSeconds": 10}
+    suffix = "" if waits else "-overdue"
+    terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if waits else {}
     deleted, namespaces, uids = (
         _rules(CORE, groups, ["DELETE"], "*" if "" in signed.around else "Namespaced"),
         sorted(signed.namespaces - ours),
@@ -197,12 +222,11 @@ def _signed_away(site: Site, groups: Sequence[str], signed: SignedAway) -> list[
         entries.append(
             _entry(
                 site,
-                "namespaces",
+                f"namespaces{suffix}",
                 inside,
-                username_in(CONTROLLERS),
                 lasting,
                 namespaceSelector=_among(_NAME, namespaces),
-                **waits,
+                **terms,
             )
         )
     if around := signed.around - ours:
@@ -211,13 +235,13 @@ def _signed_away(site: Site, groups: Sequence[str], signed: SignedAway) -> list[
         entries.append(
             _entry(
                 site,
-                "dependents",
+                f"dependents{suffix}",
                 deleted,
                 username_in(GARBAGE_COLLECTORS),
                 owned,
                 lasting,
                 namespaceSelector=where,
-                **waits,
+                **terms,
             )
         )
     return entries

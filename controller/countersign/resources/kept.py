@@ -34,6 +34,10 @@ from countersign.resources.names import (
 from countersign.resources.types import Target
 
 RETAIN: Final = "Retain"
+INVENTORY: Final = "inventory"
+"""The member of a record with what the operator saw (history/inventory.py)."""
+LOST: Final = "lost"
+"""The member with a JSON list of what the history lacks. It is added after the deletion."""
 OBJECTS: Final = "objects.json.gz"
 """The member of a record with its claims: a JSON list of manifests.
 
@@ -136,6 +140,8 @@ class KeptRecord:
     discard: bool = False
     revoked: bool = False
     unused: bool = False
+    awaits_check: bool = False
+    """It has an inventory, and does not say yet what the history lacks of it."""
 
     @property
     def is_own_work(self) -> bool:
@@ -169,6 +175,7 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
     notes = strings(document, "metadata", "annotations")
     if LABEL_KEPT not in strings(document, "metadata", "labels"):
         return None
+    data = mapping(document, "data")
     try:
         written = parse(text(document, "data", "record"))
         return KeptRecord(
@@ -187,6 +194,7 @@ def parse_record(document: JsonObject) -> KeptRecord | None:
             discard=notes.get(ANNOTATION_DISCARD) == "true",
             revoked=ANNOTATION_REVOKED in notes,
             unused=ANNOTATION_UNUSED in notes,
+            awaits_check=INVENTORY in data and LOST not in data,
             told={key: value for key, value in written.items() if key != "volumes"},
         )
     except ValueError:

@@ -6,14 +6,14 @@ Only the part of the operator that keeps data knows it, and says it in `status.k
 (operator/kept_deletions.py). What it does not promise there is lost.
 """
 
-import re
 from collections.abc import Sequence
-from datetime import date, datetime
+from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.durations import parse_duration
 from countersign.resources.outcomes import Outcome
+from countersign.resources.retention import parse_retention
 from countersign.reviewing.change_requests import (
     day_of,
     deletes,
@@ -25,15 +25,6 @@ from countersign.reviewing.change_requests import (
 BACK: Final = "Can be brought back"
 LOST: Final = "Lost for good"
 
-_KEPT: Final = re.compile(
-    r"Kept (?:for (?P<span>(?:\d{1,5}[dhms]){1,4}) after the deletion|until (?P<day>\d{4}-\d\d-\d\d)): (?P<what>.*)\."
-)
-_WHOLE: Final = re.compile(r"[:;] (every object|the object and)")
-"""Matches a sentence that speaks of all objects.
-
-An operator that only copies workloads is silent about the others.
-"""
-_UNDONE: Final = "Brought back"
 _KNOWN: Final = frozenset(
     {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
 )
@@ -66,23 +57,21 @@ def fate_of(request: JsonObject, now: datetime) -> Fate | None:
     counted = in_words(mapping(request, "spec", "losses"))
     if "losses" not in mapping(request, "status"):
         return Fate([f"not known (it deletes {counted})" if counted else "not known"])
-    promise, _, rest = said.partition(f"{LOST}: ")
-    if promise.startswith(_UNDONE):
-        return Fate(since=promise.strip())
-    lost = rest.removesuffix(".").split("; ") if rest else []
-    kept = _KEPT.fullmatch(promise.strip())
-    if kept is None:
+    retention = parse_retention(said)
+    if retention.is_restored:
+        return Fate(since=retention.ended)
+    lost, back = list(retention.lost), list(retention.restorable)
+    if not back:
         whole = (
             []
-            if _WHOLE.search(said)
+            if retention.covers_all_objects
             else ["every object in it" if is_namespace(request) else "the object itself"]
         )
         return Fate(
             [*(lost or filter(None, [counted])), *whole, *_unseen(request, lost)],
-            since=promise.strip(),
+            since=retention.ended,
         )
-    back, is_whole = kept["what"].split("; "), bool(_WHOLE.search(said))
-    if is_namespace(request) and not is_whole:
+    if is_namespace(request) and not retention.covers_all_objects:
         used = items(request, "status", "review", "secrets")
         secrets = (
             f"all its Secrets, among them {' and '.join(used[:2])}"
@@ -109,12 +98,12 @@ def back_until(said: str, outcome: str, now: datetime) -> str:
     Before the signature, the day is that of a deletion made now. A later one is kept longer. For
     less than a day, a day would promise too much.
     """
-    kept = _KEPT.match(said)
-    if kept is None:
+    retention = parse_retention(said)
+    if retention.until:
+        return f"until {day_of(retention.until, now)}"
+    if not retention.span:
         return ""
-    if kept["day"]:
-        return f"until {day_of(date.fromisoformat(kept['day']), now)}"
-    span = parse_duration(kept["span"])
+    span = parse_duration(retention.span)
     if outcome != Outcome.PENDING or not span.days:
-        return f"for {kept['span']} after the deletion"
+        return f"for {retention.span} after the deletion"
     return f"until {day_of(now + span, now)}"

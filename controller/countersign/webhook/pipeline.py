@@ -37,7 +37,7 @@ from countersign.decision.emergency import lockdown_in
 from countersign.decision.identify import Agent
 from countersign.decision.limits import Full
 from countersign.decision.quorum import standing
-from countersign.decision.request import Request
+from countersign.decision.request import Operation, Request
 from countersign.decision.retention import POLICY, claims_of, dropped
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import text, uid_of
@@ -57,6 +57,7 @@ from countersign.webhook.evaluate import (
 from countersign.webhook.new_approvals import JustSigned, NewApprovals
 from countersign.webhook.open_change_request import Opening, required_signatures
 from countersign.webhook.outside import LOOK_SECONDS, Outside
+from countersign.webhook.recorder import StoreUnwritableError
 
 _log = logging.getLogger(__name__)
 
@@ -66,6 +67,9 @@ _LAST_LOOK = 1.0  # seconds of a decision that remain after it has waited for th
 
 _ALTHOUGH_HELD = frozenset({Reason.OWN_WORK, Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
 """Why a change passes although an environment that enforces holds the requester back."""
+
+BY_APPROVAL = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
+"""The history leaves these requests to the decision, which records them when it allows them."""
 
 _ATTEMPTS = 4  # the most looks for one decision; each may find that more must be read
 
@@ -100,6 +104,15 @@ class Review:
         answer = self._outside.recorded(request, answer, seconds) or self._with_requester(
             request, refusal.unable("the decision could not be recorded.")
         )
+        history = self._outside.history
+        # `_permitted` has recorded the deletions that no rule of the table meets.
+        if (
+            history
+            and answer.allowed
+            and answer.reason in BY_APPROVAL
+            and (rules or request.operation is not Operation.DELETE)
+        ):
+            await history.keep_approved(request)
         self._outside.metrics.decided(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
         )
@@ -108,6 +121,10 @@ class Review:
         if answer.reason is Reason.AUDIT and not request.dry_run:
             self._outside.metrics.would_refuse(answer.audit["environments"].split(","))
         return answer
+
+    async def rehearse(self, dry_run: Request, *, deadline: float, rules: bool) -> Answer:
+        """The answer to a dry run that nobody has sent: it is neither recorded nor counted."""
+        return await self._safely(dry_run, deadline, rules=rules)
 
     async def _safely(self, request: Request, deadline: float, *, rules: bool) -> Answer:
         try:
@@ -219,10 +236,14 @@ class Review:
             dropping := await self._dropping(request, judged, deadline)
         ):
             return dropping
-        if must_be_kept(judged) and (
-            look.disks or (history and not await history.keep_signed(request, permit.request))
-        ):
-            return _not_kept(request, judged, permit, look.disks)
+        if must_be_kept(judged):
+            if look.disks:
+                return _not_kept(request, judged, permit, look.disks)
+            try:
+                if history and not await history.keep_signed(request, permit.request):
+                    return _not_kept(request, judged, permit, ())
+            except StoreUnwritableError as error:
+                return _not_kept(request, judged, permit, (), fault=str(error))
         allowed = with_context(request, snapshot, permit, judged.findings.warnings)
         if allowed.reason is Reason.AUDIT:
             return saying(allowed, {"losses": _counts(losses_of(judged.facts))}, {})
@@ -507,7 +528,9 @@ def _without_context(answer: Answer) -> Answer:
     return replace(answer, audit={"decision": "refuse", "reason": answer.reason.value})
 
 
-def _not_kept(request: Request, judged: Judged, verdict: Permit, disks: Sequence[str]) -> Answer:
+def _not_kept(
+    request: Request, judged: Judged, verdict: Permit, disks: Sequence[str], *, fault: str = ""
+) -> Answer:
     """The refusal of an approved deletion while some of its data would be gone for good
     (docs/rules.md, What is kept).
     """
@@ -516,9 +539,12 @@ def _not_kept(request: Request, judged: Judged, verdict: Permit, disks: Sequence
         facts.who, request.operation, facts.change.target, facts.snapshot.cluster.name
     )
     withheld = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)
-    return with_context(
-        request, facts.snapshot, withheld, answer=refusal.not_kept(case, verdict.request, disks)
+    answer = (
+        refusal.store_unwritable(case, verdict.request, fault)
+        if fault
+        else refusal.not_kept(case, verdict.request, disks)
     )
+    return with_context(request, facts.snapshot, withheld, answer=answer)
 
 
 def _counts(losses: Losses | None) -> dict[str, int]:

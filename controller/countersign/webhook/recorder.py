@@ -4,9 +4,6 @@ It decides nothing.
 """
 
 import asyncio
-import base64
-import logging
-import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -14,19 +11,16 @@ from datetime import timedelta
 from http import HTTPStatus
 from typing import Final, TypeGuard
 
-from prometheus_client import CollectorRegistry, Counter
+from prometheus_client import CollectorRegistry
 
 from countersign.cluster_state.views import State
 from countersign.decision.answer import Answer, Reason
-from countersign.decision.classify import Deletion, classify
-from countersign.decision.decide import Withhold
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
 from countersign.decision.kept_data import takes_others_along
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
+from countersign.history.bodies import body_of
 from countersign.history.entry import (
-    BODY,
-    HEAD,
     LABEL_ASIDE,
     MOST_BYTES,
     Entry,
@@ -35,25 +29,25 @@ from countersign.history.entry import (
     pack,
     store_of,
 )
-from countersign.history.fields import changed, digest, substance
 from countersign.history.kinds import is_passing, is_sealed
+from countersign.history.storage import HELM, new_name, trial_write
 from countersign.http.admission_review import ReviewRefused, decode, encode
 from countersign.http.posts import Reply
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
-from countersign.kube.errors import CountersignError, UnableError
+from countersign.kube.document import JsonObject, items, mapping, strings, text, uid_of
+from countersign.kube.errors import UnableError
 from countersign.policies.history import path_for
-from countersign.resources.guarded_kinds import KINDS
-from countersign.resources.names import ANNOTATION_ENVIRONMENTS, API_VERSION
+from countersign.resources.guarded_kinds import NAMESPACES
+from countersign.resources.names import API_VERSION
 from countersign.resources.outcomes import Outcome
+from countersign.resources.retention import NEVER_PROMISED
 from countersign.resources.types import ChangeRequest, ProtectedEnvironment
 from countersign.rules.table import UNKEPT_SECRET
-from countersign.webhook.evaluate import Judge
-
-_log: Final = logging.getLogger(__name__)
+from countersign.webhook.entry_writer import EntryWriter, Failure
 
 _SECONDS: Final = 4.0
 _PAUSE: Final = 0.2
+_WRITES: Final = (Operation.CREATE, Operation.UPDATE, Operation.DELETE)
 _READY: Final = (Outcome.APPROVED, Outcome.EXECUTED)
 # Writes after their answers; further updates wait for theirs, so memory stays flat.
 _MOST_BEHIND: Final = 16
@@ -61,10 +55,16 @@ _MOST_BEHIND: Final = 16
 _AT_LEAST: Final = timedelta(days=1)
 
 
+class StoreUnwritableError(UnableError):
+    """The history takes no entry now."""
+
+
 class Recorder:
     """`contents`: whether those of Secrets are kept.
 
     `road`: the refusal of an agent that was refused before (road.py).
+
+    `is_decided`: whether we deny a request, or record it when we allow it (foresight.py).
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class Recorder:
         registry: CollectorRegistry,
         *,
         namespace: str,
-        judge: Judge,
+        is_decided: Callable[[Request], Awaitable[bool]],
         road: Callable[[Request], Awaitable[Answer | None]],
         contents: bool = True,
     ) -> None:
@@ -83,18 +83,12 @@ class Recorder:
         self._state = state
         self._clock = clock
         self._ours = (namespace, store_of(namespace))
-        self._root = f"/api/v1/namespaces/{store_of(namespace)}"
-        self._judge = judge
+        self._store = store_of(namespace)
+        self._is_decided = is_decided
         self._road = road
         self._contents = contents
-        self._behind: set[asyncio.Task[ApiError | None]] = set()
-        self._counted = Counter(
-            "countersign_history_changes_total",
-            "Changes for the history, by whether they were kept.",
-            ["kept"],
-            registry=registry,
-        )
-        self._counted.labels("false")
+        self._behind: set[asyncio.Task[Failure | None]] = set()
+        self._writer = EntryWriter(api, registry, store=self._store)
 
     async def answer(self, body: bytes) -> Reply:
         """Raises ReviewRefused.
@@ -107,19 +101,7 @@ class Recorder:
             has_own_rule = not self._contents and UNKEPT_SECRET.meets(request)
             if not has_own_rule and (refused := await self._road(request)):
                 return Reply(HTTPStatus.OK, encode(request.uid, refused))
-            if (
-                request.operation is Operation.UPDATE
-                and not request.dry_run
-                and {*_owners(request.object)} - {*_owners(request.old_object)}
-            ):
-                # The garbage collector may now delete it unseen. This entry counts only once the
-                # object is gone.
-                await self._keep(replace(request, operation=Operation.DELETE, object=None))
-            lost = (
-                ""
-                if request.dry_run or self._needs_signatures(request)
-                else await self._keep(request)
-            )
+            lost = "" if request.dry_run else await self._record(request)
         except UnableError as error:
             raise ReviewRefused(
                 f"Countersign cannot keep it now: {error}", HTTPStatus.SERVICE_UNAVAILABLE
@@ -137,24 +119,28 @@ class Recorder:
         except UnableError:
             return ""
 
-    def _needs_signatures(self, request: Request) -> bool:
-        """Whether /validate, which the API server asks at the same time, either refuses this
-        deletion or calls `keep_signed`.
-        """
-        is_deletion = (
-            request.operation is Operation.DELETE
-            and request.user.username not in BUILTIN_CONTROLLERS
-        )
-        change = classify(request) if is_deletion and request.kind in KINDS else None
-        if not isinstance(change, Deletion):
-            return False
-        try:
-            verdict = self._judge.judge(
-                request, change, self._state.snapshot(), self._clock.now(), {}
-            ).verdict
-        except CountersignError:
-            return False  # in doubt it is kept: `undo` sees whether the object is still there
-        return isinstance(verdict, Withhold) or verdict.request is not None
+    async def _record(self, request: Request) -> str:
+        """Returns why the change is not recorded, if the requester should hear of that."""
+        if _gains_owner(request) or request.operation is Operation.DELETE:
+            return "" if await self._is_decided(request) else await self._keep_all(request)
+        return await self._keep(request, unless=self._is_decided)
+
+    async def _keep_all(self, request: Request) -> str:
+        if _gains_owner(request):
+            # The garbage collector may now delete it unseen. This entry counts only once the
+            # object is gone.
+            await self._keep(replace(request, operation=Operation.DELETE, object=None))
+        return await self._keep(request)
+
+    async def keep_approved(self, request: Request) -> None:
+        """Record a write that was allowed by an approval. A failure does not stop it."""
+        if (
+            not request.dry_run
+            and request.operation in _WRITES
+            and request.subresource in ("", "scale")
+        ):
+            with suppress(UnableError):
+                await self._keep_all(request)
 
     async def waited(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
         """Wait until `keep_signed` would work, for `seconds` at most. False if it would at once."""
@@ -167,28 +153,71 @@ class Recorder:
         return True
 
     async def keep_signed(self, request: Request, signed: ChangeRequest | None) -> bool:
-        """Keep a deletion that /validate is about to allow. Raises UnableError.
+        """Keep a deletion that /validate is about to allow.
 
-        False if the API servers would not show us yet what goes with it.
+        False if the API servers would not show us yet what goes with it. Raises
+        StoreUnwritableError if reviewers were promised a history that cannot be written now.
         """
         if not _is_made(signed, request):
             return True
-        if follows := await self._follows(request, signed):
-            await self._keep(request, signed=True)
-        return follows
+        status = await self._status(signed)
+        if not _is_followed(request, status):
+            return False
+        is_promised = all(
+            text(each, "reason") != NEVER_PROMISED for each in items(status, "conditions")
+        )
+        # What goes with it may be Secrets, although its own entry is only a ConfigMap.
+        if (
+            is_promised
+            and takes_others_along(request.kind)
+            and (
+                fault := await trial_write(
+                    self._api, self._store, self._clock.now(), timeout=_SECONDS / 2
+                )
+            )
+        ):
+            raise StoreUnwritableError(fault)
+        await self._keep(request, signed=True, promised=is_promised)
+        return True
 
     async def _follows(self, request: Request, signed: ChangeRequest) -> bool:
-        """The operator says `Approved` only once the API servers show us what goes."""
-        if not takes_others_along(request.kind):
-            return True
+        return not takes_others_along(request.kind) or _is_followed(
+            request, await self._status(signed)
+        )
+
+    async def _status(self, signed: ChangeRequest) -> JsonObject:
         path = f"/apis/{API_VERSION}/changerequests/{signed.meta.name}"
         try:
-            return text(await self._api.get(path, timeout=_SECONDS), "status", "outcome") in _READY
+            return mapping(await self._api.get(path, timeout=_SECONDS), "status")
+        except ApiError:
+            return {}
+
+    async def _is_terminating(self, request: Request, snapshot: Snapshot) -> bool:
+        """Whether this is a deletion in a namespace that is being deleted."""
+        namespace = snapshot.namespaces.get(request.namespace)
+        if request.operation is not Operation.DELETE or not namespace or request.kind == NAMESPACES:
+            return False
+        if namespace.meta.deleting or isinstance(snapshot.directory.identify(request.user), Agent):
+            return namespace.meta.deleting
+        # A controller such as Flux may be quicker than our watch.
+        try:
+            live = await self._api.get(f"/api/v1/namespaces/{request.namespace}", timeout=_SECONDS)
         except ApiError:
             return False
+        return bool(text(live, "metadata", "deletionTimestamp"))
 
-    async def _keep(self, request: Request, *, signed: bool = False) -> str:
-        """Returns why it is not kept, if the requester should hear of that. Raises UnableError."""
+    async def _keep(
+        self,
+        request: Request,
+        *,
+        signed: bool = False,
+        promised: bool = False,
+        unless: Callable[[Request], Awaitable[bool]] | None = None,
+    ) -> str:
+        """Returns why it is not kept, if the requester should hear of that. Raises UnableError.
+
+        `unless` is asked just before the write, so that an update does not wait for it.
+        """
         snapshot, subject = self._state.snapshot(), request.old_object or request.object or {}
         within = (
             "" if (request.group, request.resource) == ("", "namespaces") else request.namespace
@@ -204,9 +233,17 @@ class Recorder:
         is_aside = LABEL_ASIDE in strings(request.object or subject, "metadata", "labels")
         environments = _environments(place, snapshot)
         span = max((each.keep_deleted for each in environments), default=timedelta())
+        is_terminating = not is_controller and await self._is_terminating(request, snapshot)
         if not (span or signed or is_controller or is_aside):
             return ""
-        if (body := _body(request, place)) is None:
+        body = body_of(
+            request.operation.value,
+            place,
+            request.old_object or {},
+            request.object or {},
+            subresource=request.subresource,
+        )
+        if body is None:
             return ""
         packed, lost = pack(body), ""
         if place.kind == "secrets" and not self._contents:
@@ -224,9 +261,7 @@ class Recorder:
             else ""
         )
         entry = Entry(
-            name=name_of_creation(created, who.username)
-            if created
-            else f"change-{secrets.token_hex(6)}",
+            name=name_of_creation(created, who.username) if created else new_name(),
             at=now,
             until=now + (span or _AT_LEAST),
             operation=request.operation.value,
@@ -240,19 +275,27 @@ class Recorder:
             size=len(packed),
             sealed=bool(packed) and is_sealed(place),
             lost=lost,
+            terminating=is_terminating,
         )
+        is_helms = HELM.items() <= strings(subject, "metadata", "labels").items()
+
+        async def write() -> Failure | None:
+            if unless and await unless(request):
+                return None
+            names = ",".join(each.meta.name for each in environments)
+            return await self._writer.write(entry, packed, names, HELM if is_helms else {})
+
         # A task, so that it is also written if the API server stops waiting.
-        writing = asyncio.create_task(
-            self._write(entry, packed, ",".join(each.meta.name for each in environments))
-        )
+        writing = asyncio.create_task(write())
         self._behind.add(writing)
         writing.add_done_callback(self._behind.discard)
         waits = (
             request.operation is Operation.DELETE or is_aside or len(self._behind) > _MOST_BEHIND
         )
-        if waits and (error := await asyncio.shield(writing)):
-            if (is_controller or signed) and _may_pass(error):
-                raise UnableError(str(error))
+        if waits and (failure := await asyncio.shield(writing)):
+            # The operator ends the wait after an hour, by the entry's failurePolicy.
+            if promised or ((is_controller or is_terminating) and not failure.is_permanent):
+                raise StoreUnwritableError(str(failure))
             lost = "the history could not be written"
         if lost and is_aside:
             raise UnableError(lost)
@@ -262,37 +305,16 @@ class Recorder:
         """Wait for what is written after its answer."""
         await asyncio.gather(*self._behind)
 
-    async def _write(self, entry: Entry, packed: bytes, environments: str) -> ApiError | None:
-        data = {BODY: base64.b64encode(packed).decode("ascii")} if packed else {}
-        metadata = entry.metadata()
-        metadata["annotations"][ANNOTATION_ENVIRONMENTS] = environments
-        listed = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": metadata,
-            "binaryData": {} if entry.sealed else data,
-        }
-        try:
-            made = await self._api.create(f"{self._root}/configmaps", listed, timeout=_SECONDS)
-            if entry.sealed:
-                await self._api.create(
-                    f"{self._root}/secrets", _seal(entry, made, data), timeout=_SECONDS
-                )
-        except ApiError as error:
-            # Not the message: a policy that refuses a Secret may quote it.
-            _log.error(
-                "not kept: %s of %a by %a: HTTP status %d",
-                entry.operation,
-                entry.place.words,
-                entry.username,
-                error.status,
-            )
-            self._counted.labels("false").inc()
-            return ApiError(
-                error.status, f"writing the history failed with HTTP status {error.status}"
-            )
-        self._counted.labels("false" if entry.lost else "true").inc()
-        return None
+
+def _is_followed(request: Request, status: JsonObject) -> bool:
+    """The operator says `Approved` only once the API servers show us what goes."""
+    return not takes_others_along(request.kind) or text(status, "outcome") in _READY
+
+
+def _gains_owner(request: Request) -> bool:
+    return request.operation is Operation.UPDATE and bool(
+        {*_owners(request.object)} - {*_owners(request.old_object)}
+    )
 
 
 def _is_made(signed: ChangeRequest | None, request: Request) -> TypeGuard[ChangeRequest]:
@@ -303,54 +325,7 @@ def _owners(document: JsonObject | None) -> tuple[str, ...]:
     return tuple(text(each, "uid") for each in items(document, "metadata", "ownerReferences"))
 
 
-def _seal(entry: Entry, listed: JsonObject, data: JsonObject) -> Json:
-    """The garbage collector deletes it with its entry."""
-    owner = {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "name": entry.name,
-        "uid": uid_of(listed),
-    }
-    metadata = {"name": entry.name, "labels": {HEAD: entry.name}, "ownerReferences": [owner]}
-    return {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "type": HEAD,
-        "immutable": True,
-        "metadata": metadata,
-        "data": data,
-    }
-
-
-def _may_pass(error: ApiError) -> bool:
-    """Whether the same write may work in a moment.
-
-    A quota or a full etcd must not hold a deletion up.
-    """
-    return error.status in (
-        0,
-        HTTPStatus.TOO_MANY_REQUESTS,
-        HTTPStatus.SERVICE_UNAVAILABLE,
-        HTTPStatus.GATEWAY_TIMEOUT,
-    )
-
-
 def _environments(place: Place, snapshot: Snapshot) -> tuple[ProtectedEnvironment, ...]:
     if namespace := snapshot.namespaces.get(place.home):
         return snapshot.covering.of(place.home, namespace.labels)
     return (snapshot.default,) if snapshot.default else ()
-
-
-def _body(request: Request, place: Place) -> JsonObject | None:
-    """None for an update that changes nothing."""
-    old, new = request.old_object or {}, request.object or {}
-    if request.operation is Operation.DELETE:
-        return {"object": old}
-    if request.operation is Operation.CREATE:
-        return {"digest": digest(substance(new))}
-    if request.subresource == "scale":  # it leaves zero out
-        old, new = (
-            {"spec": {"replicas": mapping(each, "spec").get("replicas", 0)}} for each in (old, new)
-        )
-    fields = changed(old, new, secret=place.kind == "secrets")
-    return {"fields": fields} if fields else None

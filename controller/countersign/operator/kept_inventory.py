@@ -1,0 +1,154 @@
+"""Lists what an approved deletion will delete, and afterwards what the history lacks of it."""
+
+import logging
+from collections.abc import Callable, Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from countersign.alerts.messages import Report
+from countersign.alerts.status import StatusBoard
+from countersign.cluster_state.views import LiveLook
+from countersign.decision.snapshot import Snapshot
+from countersign.history.entry import DELETE, Entry, Place
+from countersign.history.inventory import Seen, as_seen, missing
+from countersign.history.kinds import CLAIMS, is_passing
+from countersign.history.signed import signed_in
+from countersign.kube.api import Api, Clock
+from countersign.kube.document import name_of, text, uid_of
+from countersign.kube.errors import UnableError
+from countersign.operator.kept_objects import KeptObjects
+from countersign.resources.guarded_kinds import NAMESPACES
+from countersign.resources.kept import KeptRecord
+from countersign.resources.retention import parse_retention
+from countersign.resources.types import Target
+
+_log: Final = logging.getLogger(__name__)
+
+_LISTED: Final = (
+    ("apps", "daemonsets"),
+    ("apps", "deployments"),
+    ("apps", "statefulsets"),
+    ("batch", "cronjobs"),
+    ("batch", "jobs"),
+    ("rbac.authorization.k8s.io", "roles"),
+    ("rbac.authorization.k8s.io", "rolebindings"),
+    ("networking.k8s.io", "ingresses"),
+    ("", "services"),
+    ("", "configmaps"),
+)
+"""What the operator may list. Never Secrets: to list them is to read them."""
+_MOST_BYTES: Final = 512 * 1024  # a record is one ConfigMap, and has claims too
+_BYTES_EACH: Final = 240  # besides the name and the namespace
+_SECONDS: Final = 10.0
+_WATCH_DELAY: Final = timedelta(seconds=3)
+_MOST_RECORDED: Final = 1000
+_MOST_NAMED: Final = 5
+_UNLISTED: Final = "perhaps Secrets and other objects, since the history could not be written during the deletion (the webhook's log names them)"
+
+
+async def take_inventory(api: Api, live: LiveLook, target: Target) -> list[Seen]:
+    """Without claims, of which the record has copies. Raises ApiError."""
+    place = Place(target.group, target.version, target.resource, target.namespace, target.name)
+    found = []
+    if place.kind not in ("secrets", CLAIMS):
+        try:
+            document = await live.target(target, timeout=_SECONDS)
+        except UnableError:
+            document = None  # the operator may not read every kind
+        if document and uid_of(document) == target.uid and not is_passing(place, document):
+            found.append(as_seen(place, document))
+    size = 0
+    for group, resource in _LISTED if target.kind == NAMESPACES else ():
+        kind = Place(group, "v1", resource, target.name, "")
+        async for part in api.parts(kind.collection, timeout=_SECONDS):
+            for document in part.objects:
+                place = kind._replace(name=name_of(document))
+                if is_passing(place, document) or text(document, "metadata", "deletionTimestamp"):
+                    continue
+                size += _BYTES_EACH + len(place.called)
+                if size > _MOST_BYTES:
+                    _log.warning("the record of %s lists only %d objects", target.name, len(found))
+                    return found
+                found.append(as_seen(place, document))
+    return found
+
+
+class LossReporter:
+    """Once an approved deletion of a namespace has ended, names what the history lacks of it: in
+    the record, and in the status of the change request.
+
+    `entries`: all of the history. `failed_at`: when a trial write last failed.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        statuses: StatusBoard,
+        objects: KeptObjects,
+        *,
+        entries: Callable[[], Sequence[Entry]],
+        failed_at: Callable[[], datetime | None],
+    ) -> None:
+        self._clock = clock
+        self._statuses = statuses
+        self._objects = objects
+        self._entries = entries
+        self._failed_at = failed_at
+        self._gone: dict[str, datetime] = {}  # by record
+        self._disturbed: set[str] = set()
+
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+        """Raises CountersignError."""
+        self._objects.check()
+        now, gone, disturbed = self._clock.now(), {}, set()
+        failed_at = self._failed_at()
+        is_failing = failed_at is not None and now - failed_at <= _WATCH_DELAY
+        for name, record in self._objects.records.items():
+            if not _is_unchecked(record):
+                continue
+            namespace = snapshot.namespaces.get(text(record.told, "target", "name"))
+            if namespace is None or namespace.meta.uid != text(record.told, "target", "uid"):
+                gone[name] = self._gone.get(name, now)
+            if (
+                name in gone and (name in self._disturbed or (is_failing and gone[name] == now))
+            ) or (name not in gone and namespace and namespace.meta.deleting and is_failing):
+                disturbed.add(name)
+        self._gone, self._disturbed = gone, disturbed
+        for name, since in gone.items():
+            if now >= since + _WATCH_DELAY and name in self._objects.records:
+                await self._report(self._objects.records[name], snapshot)
+        return min(
+            (at + _WATCH_DELAY for at in gone.values() if now < at + _WATCH_DELAY), default=None
+        )
+
+    async def _report(self, record: KeptRecord, snapshot: Snapshot) -> None:
+        signed = signed_in(record.told, unused=record.unused)
+        entries = [each for each in self._entries() if signed and signed.touches(each)]
+        whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
+        absent = missing(await self._objects.inventory(record), entries)
+        emptied = [
+            each for each in entries if signed and signed.has(each) and each.uid not in whole
+        ]
+        lost = list(dict.fromkeys(each.place.words for each in (*absent, *emptied)))
+        unlisted = [_UNLISTED] if record.name in self._disturbed else []
+        request = snapshot.requests.get(record.name)
+        if request and (lost or unlisted):
+            status = self._statuses.current("changerequests", record.name, request.meta.uid)
+            before = parse_retention(text(status, "kept"))
+            named = dict.fromkeys((*before.lost, *_first(lost, _MOST_NAMED), *unlisted))
+            fields = {"kept": before._replace(lost=tuple(named)).render()}
+            await self._statuses.report(Report("changerequests", request.meta, (), fields))
+        await self._objects.note_lost(record, [*_first(lost, _MOST_RECORDED), *unlisted])
+
+
+def _is_unchecked(record: KeptRecord) -> bool:
+    return (
+        record.awaits_check
+        and not (record.unused or record.discard)
+        and text(record.told, "target", "resource") == NAMESPACES.resource
+    )
+
+
+def _first(names: Sequence[str], most: int) -> list[str]:
+    more = [f"and {len(names) - most} more objects"] if len(names) > most else []
+    return [*names[:most], *more]
