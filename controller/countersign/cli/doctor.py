@@ -25,6 +25,7 @@ from countersign.cli.doctor_setup import (
     check_protect,
     without_namespaces,
 )
+from countersign.cli.store_health import check_store
 from countersign.escalation.posture.bypasses import BYPASSES
 from countersign.history.entry import store_of
 from countersign.kube.clock import SystemClock
@@ -38,6 +39,7 @@ from countersign.kube.document import (
 )
 from countersign.kube.words import listed
 from countersign.resources.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
+from countersign.resources.retention import HISTORY_WRITABLE
 from countersign.workstation.accounts import absent_accounts, names_of
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.autorun.tool_logins import coverage
@@ -170,6 +172,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *_conditions(identities, "agent"),
         *_bypasses(identities),
         *_history(identities, store_of(own_namespace)),
+        *check_store(environments, store_of(own_namespace)),
         *_accounts(environments),
         *(
             Finding(State.CHECK, *each)
@@ -262,6 +265,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
             ).append(name)
         for condition in items(each, "status", "conditions"):
             kind, status, message = (text(condition, key) for key in ("type", "status", "message"))
+            if kind == HISTORY_WRITABLE:
+                continue  # `check_store` reports this
             if (
                 status == ("False" if kind in _GOOD_IF_FALSE else "True")
                 and text(condition, "reason") != "Announced"
