@@ -26,9 +26,11 @@ from countersign.kube.document import JsonObject
 from countersign.kube.errors import UnableError
 from countersign.operator.drift import Drift
 from countersign.operator.glass import GlassWatch
+from countersign.operator.history_health import StoreHealth
 from countersign.operator.history_room import Room
 from countersign.operator.impact import ApiImpact
 from countersign.operator.kept_deletions import History, KeptDeletions
+from countersign.operator.kept_inventory import LossReporter
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lifecycle import Cleanup, Lifecycle
 from countersign.operator.outage import Outage
@@ -143,11 +145,26 @@ class Operator:
         )
         self.watches.follow(self.room.path, self.room.hear)
         self.follows: Callable[[str], bool] = lambda _: True
+        self.health = StoreHealth(
+            self.api,
+            self.clock,
+            self.statuses,
+            self.metrics.history_unwritable,
+            namespace="countersign",
+        )
+        self.losses = LossReporter(
+            self.clock,
+            self.statuses,
+            self.records,
+            entries=self.room.entries,
+            failed_at=lambda: self.health.failed_at,
+        )
         history = History(
             keeps=True,
             secrets=True,
             follows=lambda name: self.follows(name),  # noqa: PLW0108  # tests replace it
             erase=self.room.erase,
+            fault=self.health.fault,
         )
         self.keeping = KeptDeletions(
             self.api, self.clock, live, self.statuses, self.records, history

@@ -316,6 +316,8 @@ class MemoryApi:
         self._called("POST", path, timeout)
         if answer := self.answers.get(path.rpartition("/")[2]):
             return answer(body)
+        if path.endswith("?dryRun=All"):
+            return {**_copy(body), "metadata": {**body["metadata"], "uid": "of-a-dry-run"}}
         where = f"{path}/{body['metadata']['name']}"
         if where in self.objects:
             raise ConflictError(409, f"{where} already exists")
@@ -370,6 +372,7 @@ class MemoryApi:
         self.world.now += timedelta(seconds=min(self.seconds, timeout))
         if self.seconds > timeout:
             raise ApiError(0, "no answer in time")
+        path = path.removesuffix("?dryRun=All")
         if (verb, path) in self.failing:
             raise self.failing[verb, path]
 

@@ -41,6 +41,9 @@ class OperatorMetrics:
             "countersign_webhook_unreachable",
             "1 while the API server gets no answer from the webhook.",
         )
+        self._history_unwritable = gauge(
+            "countersign_history_unwritable", "1 while a trial write to the history fails."
+        )
         self._rounds = counter(
             "countersign_operator_reconciles_total", "Reconcile rounds, by result.", ["result"]
         )
@@ -104,6 +107,9 @@ class OperatorMetrics:
 
     def unreachable(self, is_out: bool) -> None:
         self._unreachable.set(1 if is_out else 0)
+
+    def history_unwritable(self, fails: bool) -> None:
+        self._history_unwritable.set(1 if fails else 0)
 
     def left(self, environment: str) -> None:
         self._left.labels(environment).inc()

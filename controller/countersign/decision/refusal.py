@@ -200,6 +200,18 @@ def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) 
     )
 
 
+def store_unwritable(case: Case, request: ChangeRequest | None, fault: str) -> Answer:
+    """The deletion was approved as restorable, but the history cannot be written."""
+    name = request.meta.name if request else ""
+    return _refusal(
+        Reason.NOT_KEPT,
+        _causes("NotKept", name, human=True),
+        f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {case.undone}.",
+        f"Reviewers were told that this deletion can be undone, and that is not true now: {fault}",
+        "Tell the person you work for to run `kubectl countersign doctor`. When the history works again, send this same request again.",
+    )
+
+
 def dry_run(case: Case, required: int, name: str, *, confirming: bool = False) -> Answer:
     """`confirming`: whether a person's own touch would do."""
     known = (

@@ -43,10 +43,12 @@ from countersign.operator.drift import Drift
 from countersign.operator.farewell import Farewell
 from countersign.operator.glass import GlassWatch, glass_condition
 from countersign.operator.guards import CompiledGuards
+from countersign.operator.history_health import StoreHealth
 from countersign.operator.history_room import Room
 from countersign.operator.history_shown import Shown
 from countersign.operator.impact import ApiImpact
 from countersign.operator.kept_deletions import History, KeptDeletions
+from countersign.operator.kept_inventory import LossReporter
 from countersign.operator.kept_objects import KeptObjects
 from countersign.operator.lease import Lease
 from countersign.operator.lifecycle import Cleanup, Lifecycle
@@ -195,15 +197,6 @@ class _Base:
 def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, ...]:
     settings = base.settings
     objects = KeptObjects(base.api, base.watches, namespace=settings.namespace, wake=base.woken.set)
-    shown = Shown(
-        base.api,
-        base.clock,
-        base.watches,
-        objects,
-        site=lambda: guards.site,
-        wake=base.woken.set,
-        keeps=settings.history,
-    )
     room = Room(
         base.api,
         base.clock,
@@ -213,7 +206,30 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
         size=settings.history_mib * 2**20,
     )
     base.watches.follow(room.path, room.hear, metadata=True)
-    history = History(settings.history, settings.history_secrets, shown.follows, room.erase)
+    shown = Shown(
+        base.api,
+        base.clock,
+        base.watches,
+        objects,
+        site=lambda: guards.site,
+        wake=base.woken.set,
+        deleted_at=room.deleted_at,
+        keeps=settings.history,
+    )
+    health = StoreHealth(
+        base.api,
+        base.clock,
+        base.statuses,
+        base.metrics.history_unwritable,
+        namespace=settings.namespace,
+        enabled=settings.history,
+    )
+    losses = LossReporter(
+        base.clock, base.statuses, objects, entries=room.entries, failed_at=lambda: health.failed_at
+    )
+    history = History(
+        settings.history, settings.history_secrets, shown.follows, room.erase, health.fault
+    )
     kept = KeptDeletions(base.api, base.clock, base.live, base.statuses, objects, history)
     lifecycle = Lifecycle(
         base.api,
@@ -228,7 +244,7 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
     for kind in SETTINGS:
         base.watches.follow(path_of(kind.resource), lifecycle.observe)
     base.watches.follow(path_of("namespaces"), lifecycle.observe_namespace)
-    return lifecycle, shown, kept, room
+    return health, lifecycle, shown, kept, losses, room
 
 
 def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...]:

@@ -32,6 +32,7 @@ from countersign.webhook.apiserver_probe import ApiServerProbe
 from countersign.webhook.app import application, reviewing
 from countersign.webhook.door import Door
 from countersign.webhook.evaluate import Judge, Terms
+from countersign.webhook.foresight import Foresight
 from countersign.webhook.open_change_request import Opening
 from countersign.webhook.outside import Outside
 from countersign.webhook.parsers import WireParsers
@@ -117,13 +118,19 @@ def build_webhook(settings: Settings) -> Webhook:
         remember=settings.stale_after,
     )
     road = Road(api, outside, judge, namespace=settings.namespace).refusal
+    door = Door(
+        outside.live,
+        LiveStrengths(RightsBook(watches), ApiAccess(api)),
+        clock,
+        unkept=not settings.history_secrets,
+    )
     recorder = Recorder(
         api,
         state,
         clock,
         metrics.registry,
         namespace=settings.namespace,
-        judge=judge,
+        is_decided=Foresight(outside, judge, Review(outside, judge, opening, door)).is_decided,
         road=road,
         contents=settings.history_secrets,
     )
@@ -134,17 +141,7 @@ def build_webhook(settings: Settings) -> Webhook:
         certificate=certificate,
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
-        review=Review(
-            replace(outside, history=history),
-            judge,
-            opening,
-            Door(
-                outside.live,
-                LiveStrengths(RightsBook(watches), ApiAccess(api)),
-                clock,
-                unkept=not settings.history_secrets,
-            ),
-        ),
+        review=Review(replace(outside, history=history), judge, opening, door),
         history=history,
         authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
     )
