@@ -127,7 +127,7 @@ def test_since_takes_times_with_any_offset():
         parser.parse_args(["-n", "shop,mail"])
 
 
-def test_what_went_with_an_owner_that_the_agent_gave_it_comes_back(kept):
+def test_what_went_with_an_owner_that_a_person_gave_it_comes_back(kept):
     kept.create(data={"a": "1"})
     old = kept.world.get("configmaps", "settings", namespace="payments")
     new = kept.world.update(
@@ -136,7 +136,7 @@ def test_what_went_with_an_owner_that_the_agent_gave_it_comes_back(kept):
         lambda each: each["metadata"].update(ownerReferences=[{"uid": "u"}]),
         namespace="payments",
     )
-    kept.show("UPDATE", "configmaps", old, new)
+    kept.show("UPDATE", "configmaps", old, new, by="erin")  # agents may not add owners
     assert kept.step().action is Action.CHANGE_BACK
     kept.world.delete("configmaps", "settings", namespace="payments")
     assert (kept.step().action, kept.step().wanted) == (Action.BRING_BACK, old)
