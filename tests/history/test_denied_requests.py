@@ -32,7 +32,7 @@ def test_a_denied_scale_to_zero_is_not_recorded_but_an_ordinary_one_is(kept, wri
     assert entries(kept) == []
     write(kept, 2)
     assert len(entries(kept)) == 1
-    assert (kept.world.requests(), kept.story.main.log.records) == ([], [])
+    assert (kept.world.requests(), kept.story.main.log.lines[1:]) == ([], [])
 
 
 def test_an_update_of_a_stopped_deployment_is_recorded(kept):

@@ -52,7 +52,6 @@ def test_a_restored_volume_gets_its_reclaim_policy_back_after_an_hour():
     world, operator = story.world, Operator(story.world)
     volume = disk(world)
     request = deleted(story, operator, volume)
-    world.delete("persistentvolumeclaims", "ledger", namespace="payments")
     annotate(world, request, undo=world.create("namespaces", "payments")["metadata"]["uid"])
     see(operator)
     claim = world.create("persistentvolumeclaims", "ledger", namespace="payments")

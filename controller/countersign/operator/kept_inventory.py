@@ -41,6 +41,7 @@ _MOST_BYTES: Final = 512 * 1024  # a record is one ConfigMap, and has claims too
 _BYTES_EACH: Final = 240  # besides the name and the namespace
 _SECONDS: Final = 10.0
 _WATCH_DELAY: Final = timedelta(seconds=3)
+_LAST_DELETIONS: Final = timedelta(seconds=3)  # before a namespace is gone
 _MOST_RECORDED: Final = 1000
 _MOST_NAMED: Final = 5
 _UNLISTED: Final = "perhaps Secrets and other objects, since the history could not be written during the deletion (the webhook's log names them)"
@@ -95,25 +96,18 @@ class LossReporter:
         self._entries = entries
         self._failed_at = failed_at
         self._gone: dict[str, datetime] = {}  # by record
-        self._disturbed: set[str] = set()
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Raises CountersignError."""
         self._objects.check()
-        now, gone, disturbed = self._clock.now(), {}, set()
-        failed_at = self._failed_at()
-        is_failing = failed_at is not None and now - failed_at <= _WATCH_DELAY
+        now, gone = self._clock.now(), dict[str, datetime]()
         for name, record in self._objects.records.items():
             if not _is_unchecked(record):
                 continue
             namespace = snapshot.namespaces.get(text(record.told, "target", "name"))
             if namespace is None or namespace.meta.uid != text(record.told, "target", "uid"):
                 gone[name] = self._gone.get(name, now)
-            if (
-                name in gone and (name in self._disturbed or (is_failing and gone[name] == now))
-            ) or (name not in gone and namespace and namespace.meta.deleting and is_failing):
-                disturbed.add(name)
-        self._gone, self._disturbed = gone, disturbed
+        self._gone = gone
         for name, since in gone.items():
             if now >= since + _WATCH_DELAY and name in self._objects.records:
                 await self._report(self._objects.records[name], snapshot)
@@ -129,8 +123,12 @@ class LossReporter:
         emptied = [
             each for each in entries if signed and signed.has(each) and each.uid not in whole
         ]
-        lost = list(dict.fromkeys(each.place.words for each in (*absent, *emptied)))
-        unlisted = [_UNLISTED] if record.name in self._disturbed else []
+        places = [*(each.place for each in absent), *(each.place for each in emptied)]
+        lost = list(dict.fromkeys(each.words for each in places))
+        # While the deletion waits, a failing history loses nothing. So only its end counts.
+        failed_at = self._failed_at()
+        is_disturbed = failed_at and failed_at >= self._gone[record.name] - _LAST_DELETIONS
+        unlisted = [_UNLISTED] if is_disturbed else []
         request = snapshot.requests.get(record.name)
         if request and (lost or unlisted):
             status = self._statuses.current("changerequests", record.name, request.meta.uid)
