@@ -34,8 +34,11 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     helm.sh/chart: countersign-0.1.0
     pod-security.kubernetes.io/enforce: restricted
+    velero.io/exclude-from-backup: "true"
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -989,7 +992,7 @@ rules:
   resources: [secrets]
   verbs: [create]
 ---
-# The operator makes room, and reads no Secret either.
+# The operator evicts entries, and reads no Secret either. It creates Secrets only as dry runs, for its trial write.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1008,7 +1011,7 @@ rules:
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [delete]
+  verbs: [create, delete]
 ---
 # The webhook looks for the record of a deletion that people ask to discard.
 apiVersion: rbac.authorization.k8s.io/v1
