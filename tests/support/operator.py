@@ -156,7 +156,7 @@ class Operator:
             self.clock,
             self.statuses,
             self.records,
-            entries=self.room.entries,
+            entries=self.room.entries_in,
             failed_at=lambda: self.health.failed_at,
         )
         history = History(

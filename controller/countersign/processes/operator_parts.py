@@ -225,7 +225,11 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
         enabled=settings.history,
     )
     losses = LossReporter(
-        base.clock, base.statuses, objects, entries=room.entries, failed_at=lambda: health.failed_at
+        base.clock,
+        base.statuses,
+        objects,
+        entries=room.entries_in,
+        failed_at=lambda: health.failed_at,
     )
     history = History(
         settings.history, settings.history_secrets, shown.follows, room.erase, health.fault
