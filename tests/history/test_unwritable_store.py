@@ -226,3 +226,18 @@ def test_small_entries_are_limited_in_number():
     entries = [(Entry(str(n), NOW, NOW, "UPDATE", place, size=50), "") for n in range(MOST_ENTRIES)]
     left = len(entries) - len(list(giving_way(entries, 1024 * 2**20)))
     assert MOST_ENTRIES // 2 - 5 <= left <= MOST_ENTRIES // 2
+
+
+def test_a_deletion_that_was_recorded_whole_names_no_loss(kept, operator):
+    kept.create(data={"a": "1"})
+    request = ask(kept)
+    see(operator)
+    kept.story.sign(request, "bob")
+    see(operator)
+    assert kept.story.delete().allowed
+    terminate(kept)
+    kept.delete(by=FLUX)
+    kept.world.delete("namespaces", "payments")
+    see(operator)
+    operator.look(operator.losses)
+    assert record(kept.world, request)["data"]["lost"] == "[]"

@@ -6,8 +6,7 @@ from datetime import date
 import pytest
 
 from countersign.resources.retention import Retention, parse_retention, released_at, restored_at
-from tests.operator._keeping import annotate, deleted, disk, phase, policy, see
-from tests.support.objects import HOUR
+from tests.operator._keeping import disk, see
 from tests.support.operator import Operator
 from tests.support.replicas import Story
 
@@ -45,18 +44,3 @@ def test_a_loss_is_still_named_after_a_claim_has_been_bound():
     story.sign(story.world.requests()[0].meta.name, "bob")
     kept = parse_retention(see(operator)["kept"])
     assert (kept.volumes, kept.lost) == ("1 volume, 50 GiB", (ALL,))
-
-
-def test_a_restored_volume_gets_its_reclaim_policy_back_after_an_hour():
-    story = Story()
-    world, operator = story.world, Operator(story.world)
-    volume = disk(world)
-    request = deleted(story, operator, volume)
-    annotate(world, request, undo=world.create("namespaces", "payments")["metadata"]["uid"])
-    see(operator)
-    claim = world.create("persistentvolumeclaims", "ledger", namespace="payments")
-    phase(world, volume, "Bound", claim["metadata"]["uid"])
-    see(operator)
-    assert policy(world, volume) == ("Retain", True)
-    see(operator, after=HOUR)
-    assert policy(world, volume) == ("Delete", False)

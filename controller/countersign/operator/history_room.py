@@ -11,11 +11,11 @@ from typing import Final
 
 from countersign.cluster_state.views import Watches
 from countersign.decision.snapshot import Snapshot
-from countersign.history.entry import DELETE, REACH, Entry, parse_entry, store_of
+from countersign.history.entry import DELETE, LABEL_NAMESPACE, REACH, Entry, parse_entry, store_of
 from countersign.history.room import SIGNED, giving_way
 from countersign.history.signed import Signed, signed_in
-from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, canonical, name_of, parse, text
+from countersign.kube.api import METADATA_ONLY, Api, Clock, NotFoundError
+from countersign.kube.document import Json, JsonObject, canonical, items, name_of, parse, text
 from countersign.kube.times import render_time
 from countersign.operator.kept_objects import KeptObjects, for_each
 from countersign.resources.kept import KeptRecord
@@ -64,10 +64,11 @@ class Room:
         if entry and self._deleted.get(entry.uid) == entry.at:
             del self._deleted[entry.uid]
 
-    def entries(self) -> list[Entry]:
-        """Raises UnableError while the watch does not show all of them."""
-        self._watches.check([self.path])
-        return list(self._entries.values())
+    async def entries_in(self, namespace: str) -> list[Entry]:
+        """A live read, since the watch may be behind. Raises ApiError."""
+        query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
+        found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
+        return [entry for each in items(found, "items") if (entry := parse_entry(each))]
 
     def deleted_at(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""

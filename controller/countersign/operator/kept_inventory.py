@@ -1,7 +1,7 @@
 """Lists what an approved deletion will delete, and afterwards what the history lacks of it."""
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -40,11 +40,10 @@ _LISTED: Final = (
 _MOST_BYTES: Final = 512 * 1024  # a record is one ConfigMap, and has claims too
 _BYTES_EACH: Final = 240  # besides the name and the namespace
 _SECONDS: Final = 10.0
-_WATCH_DELAY: Final = timedelta(seconds=3)
-_LAST_DELETIONS: Final = timedelta(seconds=3)  # before a namespace is gone
+_LAST_DELETIONS: Final = timedelta(seconds=10)  # before a namespace is gone
 _MOST_RECORDED: Final = 1000
 _MOST_NAMED: Final = 5
-_UNLISTED: Final = "perhaps Secrets and other objects, since the history could not be written during the deletion (the webhook's log names them)"
+_UNLISTED: Final = "perhaps Secrets and other objects, since the history missed deletions (the webhook's log may name them)"
 
 
 async def take_inventory(api: Api, live: LiveLook, target: Target) -> list[Seen]:
@@ -78,7 +77,7 @@ class LossReporter:
     """Once an approved deletion of a namespace has ended, names what the history lacks of it: in
     the record, and in the status of the change request.
 
-    `entries`: all of the history. `failed_at`: when a trial write last failed.
+    `entries`: those of a namespace. `failed_at`: when a trial write last failed.
     """
 
     def __init__(
@@ -87,7 +86,7 @@ class LossReporter:
         statuses: StatusBoard,
         objects: KeptObjects,
         *,
-        entries: Callable[[], Sequence[Entry]],
+        entries: Callable[[str], Awaitable[Sequence[Entry]]],
         failed_at: Callable[[], datetime | None],
     ) -> None:
         self._clock = clock
@@ -95,29 +94,19 @@ class LossReporter:
         self._objects = objects
         self._entries = entries
         self._failed_at = failed_at
-        self._gone: dict[str, datetime] = {}  # by record
 
-    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Raises CountersignError."""
         self._objects.check()
-        now, gone = self._clock.now(), dict[str, datetime]()
-        for name, record in self._objects.records.items():
-            if not _is_unchecked(record):
-                continue
+        for record in list(filter(_is_unchecked, self._objects.records.values())):
             namespace = snapshot.namespaces.get(text(record.told, "target", "name"))
             if namespace is None or namespace.meta.uid != text(record.told, "target", "uid"):
-                gone[name] = self._gone.get(name, now)
-        self._gone = gone
-        for name, since in gone.items():
-            if now >= since + _WATCH_DELAY and name in self._objects.records:
-                await self._report(self._objects.records[name], snapshot)
-        return min(
-            (at + _WATCH_DELAY for at in gone.values() if now < at + _WATCH_DELAY), default=None
-        )
+                await self._report(record, snapshot)
 
     async def _report(self, record: KeptRecord, snapshot: Snapshot) -> None:
         signed = signed_in(record.told, unused=record.unused)
-        entries = [each for each in self._entries() if signed and signed.touches(each)]
+        found = await self._entries(text(record.told, "target", "name"))
+        entries = [each for each in found if signed and signed.touches(each)]
         whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
         absent = missing(await self._objects.inventory(record), entries)
         emptied = [
@@ -127,7 +116,7 @@ class LossReporter:
         lost = list(dict.fromkeys(each.words for each in places))
         # While the deletion waits, a failing history loses nothing. So only its end counts.
         failed_at = self._failed_at()
-        is_disturbed = failed_at and failed_at >= self._gone[record.name] - _LAST_DELETIONS
+        is_disturbed = absent or (failed_at and failed_at >= self._clock.now() - _LAST_DELETIONS)
         unlisted = [_UNLISTED] if is_disturbed else []
         request = snapshot.requests.get(record.name)
         if request and (lost or unlisted):

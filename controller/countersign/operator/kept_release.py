@@ -34,9 +34,6 @@ _AFTER_DISCARD: Final = timedelta(minutes=1)
 IN_FLIGHT: Final = timedelta(minutes=1)
 # While an undo has not ended, its data stays this much longer.
 _WHILE_UNDOING: Final = timedelta(days=1)
-# After an undo, people may delete what was restored and begin again. Then the volumes get their old
-# reclaim policy back.
-_AFTER_UNDO: Final = timedelta(hours=1)
 
 
 class Release:
@@ -111,10 +108,6 @@ class Release:
         elif record and record.undo:
             if not record.undone:
                 await self._bring_back(record, request, now)
-            elif now >= record.undone + _AFTER_UNDO:
-                await for_each(
-                    [each for each in volumes if await self._has_its_claim(each)], self._let_go
-                )
         elif (
             request and not (record and record.unused) and await self._was_never_made(request, now)
         ):

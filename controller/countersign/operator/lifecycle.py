@@ -118,7 +118,8 @@ class Lifecycle:
         # By the UID of a setting: the digests `old` that an update and a deletion would have now.
         self._current: dict[str, tuple[str, str]] = {}
         self._rests: dict[str, _Rest] = {}
-        self._store_fault = ""  # why the history cannot be written, as of this round
+        # Open deletions that the history should record, and whether their status says that it can.
+        self._writable: dict[str, bool] = {}
         self._settings: Snapshot | None = None  # each change of a setting creates a new snapshot
         # Namespaces with an open request for an update, and the digests after that update.
         self._asked: Collection[tuple[str, str]] = ()
@@ -175,10 +176,9 @@ class Lifecycle:
         for (name, digest), seen in self._lately:
             if (name, digest) in self._asked:
                 self._written[digest] = max(seen, self._written.get(digest, seen))
-        fault = await self._kept.store_fault()
-        if self._settings is not snapshot or bool(fault) != bool(self._store_fault):
+        if self._settings is not snapshot:
             self._settings, self._rests = snapshot, {}
-        self._store_fault = fault
+        await self._notice_store(snapshot)
         began = self._clock.monotonic()
         for request, of in await self._due(snapshot, now):
             name = request.meta.name
@@ -196,6 +196,17 @@ class Lifecycle:
         if failed is not None:
             raise failed
         return min((rest.until for rest in self._rests.values()), default=None)
+
+    async def _notice_store(self, snapshot: Snapshot) -> None:
+        """Process a request again if its status is wrong about the history."""
+        self._writable = {
+            name: said for name, said in self._writable.items() if name in snapshot.requests
+        }
+        if self._writable:
+            is_writable = not await self._kept.store_fault()
+            for name, said in self._writable.items():
+                if said != is_writable:
+                    self._rests.pop(name, None)
 
     async def _due(
         self, snapshot: Snapshot, now: datetime
@@ -247,7 +258,12 @@ class Lifecycle:
             and end.outcome not in _ENDED
             and self._kept.needs_store(request, snapshot)
         )
-        conditions = store_condition(before, self._store_fault) if needs_store else ()
+        fault = await self._kept.store_fault() if needs_store else ""
+        conditions = store_condition(before, fault) if needs_store else ()
+        if needs_store:
+            self._writable[request.meta.name] = not fault
+        else:
+            self._writable.pop(request.meta.name, None)
         if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
             end, impact = await self._keep(
                 request,
@@ -263,7 +279,7 @@ class Lifecycle:
                 request,
                 snapshot,
                 parse_retention(text(impact, "kept")),
-                writable=not self._store_fault,
+                writable=not fault,
             )
             impact = {**impact, "kept": retention.render()}
         if end is _PREPARING:
