@@ -1,5 +1,7 @@
 """Which of the mutating policy and the labelling webhook the operator stores, and in which order."""
 
+from datetime import timedelta
+
 from countersign.kube.api import ApiError
 from countersign.resources.names import LABEL_AGENT
 from tests.tampering._guarded import API, COLLECTIONS, Cluster, defaulted
@@ -66,6 +68,6 @@ async def test_rejected_policy_is_sent_again_after_a_minute():
     world.api.policy = defaulted
     await world.maintain()
     assert mutating(world) == WEBHOOK
-    world.clock.advance(seconds=61)
+    world.clock.forward(timedelta(seconds=61))
     await world.maintain()
     assert mutating(world) == POLICY

@@ -3,7 +3,6 @@ run, and reads what the API server would store.
 """
 
 import json
-import secrets
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -12,6 +11,7 @@ from countersign.kube.document import JsonObject, strings
 from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.workstation.kubectl import Cluster, KubectlError
 
+_NAMESPACE: Final = "doctor-labelling-dry-run"
 _CONSEQUENCE: Final = "Without the label, an agent needs an approval to delete its own work."
 
 
@@ -23,12 +23,11 @@ def check_labelling(
     from countersign.resources.schema import parse_agent_identity  # noqa: PLC0415  # as above
 
     for agent, user in triable_agents(list(map(parse_agent_identity, identities)))[:1]:
-        name = f"doctor-{secrets.token_hex(4)}"
         try:
             answer = cluster.text(
                 "create",
                 "namespace",
-                name,
+                _NAMESPACE,
                 "--dry-run=server",
                 "--output=json",
                 *impersonation(user),

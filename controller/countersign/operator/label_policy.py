@@ -27,13 +27,13 @@ class LabelPolicy:
     async def store(self, guards: Sequence[Guard]) -> bool:
         """Whether the mutating policy among `guards` and its binding are stored as they should be.
 
-        A rejected policy is sent again when it changes, or after a minute.
+        The last of `guards` is the webhook configuration. A rejected policy is sent again when it changes, or after a minute.
         """
         mutation = [each for each in guards if each.kind.startswith("MutatingAdmissionPolicy")]
         if mutation == self._rejected and self._clock.monotonic() < self._retry_at:
             return False
         try:
-            await self._writer.store_first(mutation)
+            await self._writer.store_first(mutation, guards[-1])
         except ApiError as error:
             if not self._rejected:
                 _log.warning(

@@ -21,7 +21,7 @@ from countersign.cluster_state.views import Watches
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, items, mapping, name_of, text, uid_of
 from countersign.kube.owner import OWNER
-from countersign.policies.objects import COLLECTIONS, CONFIGURATION, Guard, root_of
+from countersign.policies.objects import COLLECTIONS, Guard, root_of
 from countersign.tampering.frame import NOT_AS_WRITTEN, as_written
 from countersign.tampering.repairs import Repair, What, differences, lacking, last_writer
 from countersign.tampering.stand_in import stand_ins
@@ -116,12 +116,7 @@ class GuardWriter:
         """
         *policies, configuration = wanted
         room, before = asyncio.Semaphore(_AT_ONCE), self._kept.get(configuration.path)
-        if (
-            before
-            and self._is_new(configuration)
-            and as_written(before.guard) == as_written(configuration)
-        ):
-            await self._bring(configuration, room)  # in the same frame it is in force at once
+        await self._bring_in_same_frame(configuration, room)
         changed = [guard for guard in policies if self._is_new(guard)]
         # A webhook is in force at once. The policies must accept what a new one sets by then.
         late = [
@@ -145,7 +140,7 @@ class GuardWriter:
         unwanted = (self._existing | self._kept.keys()) - {guard.path for guard in wanted}
         # Old guards go, and a new operator is ready, only once the new guards hold. Otherwise the
         # next change must not wait for this one.
-        if unwanted or late or before is None:
+        if unwanted or ((late or before is None) and not any(answers)):
             await asyncio.sleep(self.loading())
         answers += [await self._bring(guard, room) for guard in late]
         failed = next(filter(None, answers), None)
@@ -157,12 +152,14 @@ class GuardWriter:
             raise failed
         self._watches.check({root_of(guard.kind) for guard in wanted})
 
-    async def store_first(self, guards: Sequence[Guard]) -> None:
-        """Write guards on which others will rely, in their order.
+    async def store_first(self, guards: Sequence[Guard], configuration: Guard) -> None:
+        """Write guards on which the webhook configuration will rely, in their order.
 
         If one did not exist, this waits until the API server has loaded it. Raises ApiError.
         """
         room, changed = asyncio.Semaphore(), [each for each in guards if self._is_new(each)]
+        if changed and all(each.path in self._kept for each in guards):
+            await self._bring_in_same_frame(configuration, room)  # a new agent must not wait
         absent = [
             each
             for each in changed
@@ -172,14 +169,25 @@ class GuardWriter:
             if error := await self._bring(guard, room):
                 raise error
             self._loaded = self._clock.monotonic() + _LOADED * self._pause
-        if absent and await self._read(
-            f"{root_of('ValidatingWebhookConfiguration')}/{CONFIGURATION}"
-        ):
+        if absent and await self._read(configuration.path):
             await asyncio.sleep(self.loading())  # at installation, nothing is in force yet anyway
 
     def loading(self) -> float:
         """Seconds until the API server has loaded all policies that were written."""
         return max(0.0, self._loaded - self._clock.monotonic())
+
+    async def _bring_in_same_frame(self, configuration: Guard, room: asyncio.Semaphore) -> None:
+        """Write the webhook configuration if the policies accept it already.
+
+        It is then in force at once. If this fails, `put_in_force` tries again.
+        """
+        before = self._kept.get(configuration.path)
+        if (
+            before
+            and self._is_new(configuration)
+            and as_written(before.guard) == as_written(configuration)
+        ):
+            await self._bring(configuration, room)
 
     def _is_new(self, guard: Guard) -> bool:
         return guard.path not in self._kept or self._kept[guard.path].guard.body != guard.body
