@@ -88,7 +88,7 @@ def _told(intent: Intent) -> Iterator[str]:
         yield f"command: {intent.command}"
     yield from scope
     if "plan files" in intent.scope:
-        yield "The approval is bound to these files by their checksums. What they change is not listed here."
+        yield "The approval is bound to these files in that folder. What they change is not listed, and the command may use other files."
     elif scope:
         yield "The approval is not bound to any saved plan or script that this command uses."
 
