@@ -226,7 +226,10 @@ def test_no_command_and_no_such_program(home):
     status, _, err = finish(start(home, "run", "kiro", "--nwe", "--", "true"))
     assert (status, "unrecognized arguments: --nwe" in err) == (2, True)
     status, _, err = finish(start(home, "run", "kiro", "--", "no-such-agent"))
-    assert (status, err) == (1, "error: There is no program 'no-such-agent' in the PATH.\n")
+    assert status == 1
+    assert err.startswith(
+        "error: There is no program 'no-such-agent' in the PATH. If it is an alias"
+    )
     assert not (home / "calls").exists()
 
 

@@ -82,6 +82,11 @@ def gone(before: Offered, now: Offered) -> list[str]:
     return lost
 
 
+def _types(limits: Limits) -> set[str]:
+    named = limits.get("type", "anything")
+    return {named} if isinstance(named, str) else set(named)
+
+
 def _narrowed(before: Limits, now: Limits) -> str:
     for limit in _MOST:
         if limit in now and now[limit] < before.get(limit, float("inf")):
@@ -89,7 +94,7 @@ def _narrowed(before: Limits, now: Limits) -> str:
     for limit in _LEAST:
         if now.get(limit, 0) > before.get(limit, 0):
             return f"has {limit} {now[limit]}, and had {before.get(limit, 'none')}"
-    if "type" in now and now["type"] != before.get("type"):
+    if "type" in now and not _types(before) <= _types(now):
         return f"is {now['type']}, and was {before.get('type', 'anything')}"
     if "enum" in now and not set(before.get("enum", [None])) <= set(now["enum"]):
         return f"takes {now['enum']}, and took {before.get('enum', 'anything')}"

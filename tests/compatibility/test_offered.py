@@ -42,6 +42,7 @@ def test_every_kind_of_thing_is_noted() -> None:
             "",
         ),
         ({"type": "object"}, {}, ""),
+        ({"type": "string"}, {"type": ["string", "number"]}, ""),
     ],
 )
 def test_what_takes_less_is_named_and_what_takes_more_is_not(

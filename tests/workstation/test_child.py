@@ -110,3 +110,9 @@ def test_a_script_that_the_system_cannot_start(tmp_path, first_line):
     script.chmod(0o755)
     with pytest.raises(CountersignError, match=r"agent cannot be started: .* #!/bin/sh"):
         child.run([str(script)], {}, lambda: 60, 60)
+
+
+@pytest.mark.parametrize(("name", "told"), [("no-such-alias", "alias"), ("./none.sh", "chmod")])
+def test_a_missing_program_names_the_next_step(name, told):
+    with pytest.raises(CountersignError, match=told):
+        child.program(name)

@@ -72,6 +72,12 @@ def test_a_wrapper_is_bound_to_the_plan_that_it_names(tmp_path, command):
     assert intent_of(command, {}) != first
 
 
+def test_a_wrapper_may_select_another_workspace():
+    environment = {"TF_WORKSPACE": "staging"}
+    assert intent_of(["terraform", "destroy"], environment).scope["workspace"] == "staging"
+    assert "may select another" in intent_of(["make", "destroy"], environment).scope["workspace"]
+
+
 def real(name, tmp_path):
     program = shutil.which(name) or pytest.skip(f"{name} is not installed")
     environment = {"HOME": str(tmp_path), "CHECKPOINT_DISABLE": "1"}

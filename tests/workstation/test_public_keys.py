@@ -181,3 +181,9 @@ def test_a_passkey_comes_as_a_line_and_expires():
         "publicKey": " ".join(line.split()[:2]),
         "notAfter": "2027-03-22T00:00:00Z",
     }
+
+
+def test_an_empty_page_names_where_signing_keys_are(monkeypatch):
+    monkeypatch.setattr(public_keys, "_fetched", lambda _: b"")
+    with pytest.raises(CountersignError, match="ssh_signing_keys"):
+        keys_at("https://forge.example/bob.keys")

@@ -246,3 +246,16 @@ sign("text", "{NAMESPACE}", own_key(pathlib.Path("{made.path}")))
     assert f"status {status}" in ran.text
     assert " echo " in ran.text
     assert list((home / "tmp").iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("said", "told"),
+    [("unknown option -- Y", r"OpenSSH 8\.2"), ("incorrect passphrase", "did not sign")],
+)
+def test_an_openssh_that_is_too_old_is_named(home, monkeypatch, said, told):
+    key = own_key(make_pair(home / "key", "-t", "ed25519").path)
+    (home / "ssh-keygen").write_text(f"#!/bin/sh\necho '{said}' >&2\nexit 1\n")
+    (home / "ssh-keygen").chmod(0o755)
+    monkeypatch.setenv("PATH", str(home))
+    with pytest.raises(CountersignError, match=told):
+        sign("statement", NAMESPACE, key)

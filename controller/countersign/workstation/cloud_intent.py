@@ -56,6 +56,9 @@ def intent_of(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
     }
     showing = _showing(command)
     if not showing:
+        if not _TERRAFORM.fullmatch(Path(command[0]).name):
+            for key in scope.keys() & {"workspace", "backend"}:
+                scope[key] += " (selected in the folder; the command may select another)"
         if files := _plan_files(command, folder):
             scope["plan files"] = ", ".join(files)
         line = shlex.join([Path(command[0]).name, *_without_secrets(command[1:])])

@@ -5,7 +5,6 @@ An agent's tool may start a command again while the first still runs.
 
 import hashlib
 import json
-import os
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -37,7 +36,7 @@ def once(
             while not _lock(file):
                 time.sleep(_PAUSE)
         file.seek(0)
-        here = os.path.realpath(os.curdir)
+        here = _current_folder()
         match _result(file.read()):
             case [int(status), float(ended), str(place)] if place == here and ended >= started:
                 say(
@@ -56,6 +55,13 @@ def once(
                 result = work()
                 file.write(json.dumps([result, time.time(), here]))
                 return result
+
+
+def _current_folder() -> str:
+    try:
+        return str(Path.cwd())
+    except FileNotFoundError:
+        return "a deleted folder"
 
 
 def _result(stored: str) -> object:

@@ -84,7 +84,10 @@ def _of_gemini() -> Iterator[str]:
 
 def _projects(known: Mapping[str, Any]) -> list[Path]:
     """Those that the tool has opened before, and the current folder with its parents."""
-    here = Path.cwd()
+    try:
+        here = Path.cwd()
+    except FileNotFoundError:  # it has been deleted
+        here = Path.home()
     return list(dict.fromkeys([*map(Path, known), here, *here.parents]))
 
 
