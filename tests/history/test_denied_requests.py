@@ -74,3 +74,12 @@ def test_the_decision_records_a_write_that_it_allows_by_an_approval(kept):
     kept.story.sign(kept.world.requests()[0].meta.name, "bob")
     scale(kept, 0)
     assert (at_once(send()), len(entries(kept))) == (True, 1)
+
+
+def test_the_decision_records_an_agents_deletion_of_a_namespace_that_needs_no_approval(kept):
+    """The history's own webhook is not called for it."""
+    main = kept.story.main
+    main.review._outside = replace(main.outside, history=kept.recorder)
+    assert (kept.story.delete().allowed, entries(kept)) == (False, [])
+    kept.story.change("protectedenvironments", "default", mode="Audit")
+    assert (kept.story.delete().allowed, len(entries(kept))) == (True, 1)

@@ -15,9 +15,10 @@ from countersign.kube.api import ApiError
 from countersign.kube.document import parse
 from countersign.resources.retention import parse_retention
 from tests.history._kept import COLLECTOR, STORE
-from tests.operator._keeping import DAY, record, see
+from tests.operator._keeping import DAY, disk, record, see
 from tests.support.objects import KIRO, MINUTE, NOW
 from tests.support.operator import Operator
+from tests.support.replicas import KIRO_USER
 from tests.support.world import path_of
 
 FLUX = "system:serviceaccount:flux-system:kustomize-controller"
@@ -110,6 +111,20 @@ def test_a_deletion_that_was_approved_as_a_loss_begins_and_waits_for_nothing(kep
     assert not parse_retention(see(operator, after=SOON)["kept"]).objects
     assert kept.story.delete().allowed
     assert parse(record(kept.world, request)["data"]["record"])["history"]["promised"] is False
+
+
+def test_the_deletion_of_a_claim_needs_no_history(kept, operator):
+    """Its record has the claim, and the volume is retained."""
+    disk(kept.world)
+    deletion = kept.world.deletion(
+        KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
+    )
+    kept.story.main.ask(deletion)
+    see(operator)
+    block(kept, operator, "configmaps")
+    kept.story.sign(kept.world.requests()[0].meta.name, "bob")
+    see(operator, after=SOON)
+    assert kept.story.main.ask(deletion).allowed
 
 
 @pytest.mark.parametrize("by", [COLLECTOR, FLUX])

@@ -136,7 +136,9 @@ def keeping_entries(
     A rule for all groups would make every Lease, Event and access review pay for our conditions.
     """
     groups = sorted({*served} - UNSEEN_GROUPS)
-    deleted = _rules(CORE, groups, ["DELETE"])
+    # /validate gets each deletion of a namespace by an agent anyway, and records those that it
+    # allows. So an agent that repeats a denied one costs one call.
+    deleted = _rules([each for each in CORE if each != "namespaces"], groups, ["DELETE"])
     plain = _rules(
         [each for each in CORE if each not in _LABELLED[""]],
         [each for each in groups if each not in _LABELLED],

@@ -104,15 +104,8 @@ class Review:
         answer = self._outside.recorded(request, answer, seconds) or self._with_requester(
             request, refusal.unable("the decision could not be recorded.")
         )
-        history = self._outside.history
-        # `_permitted` has recorded the deletions that no rule of the table meets.
-        if (
-            history
-            and answer.allowed
-            and answer.reason in BY_APPROVAL
-            and (rules or request.operation is not Operation.DELETE)
-        ):
-            await history.keep_approved(request)
+        if self._outside.history and _is_left_to_us(request, answer, rules=rules):
+            await self._outside.history.keep_allowed(request)
         self._outside.metrics.decided(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
         )
@@ -522,6 +515,19 @@ class AtTheDoor:
 
     async def review(self, request: Request, *, deadline: float) -> Answer:
         return await self.service.review(request, deadline=deadline, rules=True)
+
+
+def _is_left_to_us(request: Request, answer: Answer, *, rules: bool) -> bool:
+    """Whether the request is allowed, and neither /history nor `keep_signed` records it."""
+    if not answer.allowed:
+        return False
+    if answer.reason in BY_APPROVAL:
+        return rules or request.operation is not Operation.DELETE
+    return (
+        not rules
+        and (request.operation, request.kind) == (Operation.DELETE, NAMESPACES)
+        and bool(answer.audit.get("agents"))
+    )
 
 
 def _without_context(answer: Answer) -> Answer:

@@ -40,7 +40,7 @@ from countersign.policies.history import path_for
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.names import API_VERSION
 from countersign.resources.outcomes import Outcome
-from countersign.resources.retention import NEVER_PROMISED
+from countersign.resources.retention import HISTORY_WRITABLE, NEVER_PROMISED, parse_retention
 from countersign.resources.types import ChangeRequest, ProtectedEnvironment
 from countersign.rules.table import UNKEPT_SECRET
 from countersign.webhook.entry_writer import EntryWriter, Failure
@@ -132,8 +132,8 @@ class Recorder:
             await self._keep(replace(request, operation=Operation.DELETE, object=None))
         return await self._keep(request)
 
-    async def keep_approved(self, request: Request) -> None:
-        """Record a write that was allowed by an approval. A failure does not stop it."""
+    async def keep_allowed(self, request: Request) -> None:
+        """Record a write that /validate or /rules has allowed. A failure does not stop it."""
         if (
             not request.dry_run
             and request.operation in _WRITES
@@ -163,9 +163,7 @@ class Recorder:
         status = await self._status(signed)
         if not _is_followed(request, status):
             return False
-        is_promised = all(
-            text(each, "reason") != NEVER_PROMISED for each in items(status, "conditions")
-        )
+        is_promised = _is_promised(status)
         # What goes with it may be Secrets, although its own entry is only a ConfigMap.
         if (
             is_promised
@@ -309,6 +307,14 @@ class Recorder:
 def _is_followed(request: Request, status: JsonObject) -> bool:
     """The operator says `Approved` only once the API servers show us what goes."""
     return not takes_others_along(request.kind) or text(status, "outcome") in _READY
+
+
+def _is_promised(status: JsonObject) -> bool:
+    """Whether reviewers could read that objects can be restored. True if the status is unknown."""
+    for each in items(status, "conditions"):
+        if text(each, "type") == HISTORY_WRITABLE:
+            return text(each, "reason") != NEVER_PROMISED
+    return not status or bool(parse_retention(text(status, "kept")).objects)
 
 
 def _gains_owner(request: Request) -> bool:

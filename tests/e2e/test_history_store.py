@@ -1,0 +1,127 @@
+"""The history's store on a real API server: a policy that blocks it, and who is recorded."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from countersign.history.entry import parse_entry
+from countersign.kube.document import parse
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import DEFAULT, definition, manifest, unique
+
+STORE = "countersign-history"
+POLICIES = "admissionregistration.k8s.io/v1"
+
+
+def entries(cluster, namespace):
+    selected = f"?labelSelector=kube-countersign.dev/namespace={namespace}"
+    found = cluster.api.get(path("configmaps", namespace=STORE) + selected)["items"]
+    return [parse_entry(each) for each in found]
+
+
+def wait_for_store(cluster, status):
+    waiting.until(
+        lambda: any(
+            (each["type"], each["status"]) == ("HistoryWritable", status)
+            for each in cluster.api.get(DEFAULT)["status"]["conditions"]
+        ),
+        f"HistoryWritable was to be {status}",
+    )
+
+
+@contextmanager
+def secrets_denied(cluster):
+    name = unique("require-labels")
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["secrets"],
+    }
+    spec = {
+        "matchConstraints": {
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": STORE}},
+            "resourceRules": [rule],
+        },
+        "validations": [{"expression": "false", "message": "the label cost-centre is required"}],
+    }
+    binding = {"policyName": name, "validationActions": ["Deny"]}
+    with (
+        cluster.api.kept(
+            path("validatingadmissionpolicies"),
+            manifest("ValidatingAdmissionPolicy", name, spec, api=POLICIES),
+        ),
+        cluster.api.kept(
+            path("validatingadmissionpolicybindings"),
+            manifest("ValidatingAdmissionPolicyBinding", name, binding, api=POLICIES),
+        ),
+    ):
+        wait_for_store(cluster, "False")
+        yield
+    wait_for_store(cluster, "True")
+
+
+@pytest.mark.nightly(reason="blocks the history for all")
+def test_a_promised_deletion_waits_for_a_store_that_a_policy_blocks(cluster):
+    name = cluster.namespace("shop")
+    cluster.api.create(path("secrets", namespace=name), manifest("Secret", "key"))
+    cluster.approve(request := cluster.delete_namespace("kiro", name).held())
+    assert "with Secrets" in cluster.wait_for(request, "Approved")["kept"]
+    with secrets_denied(cluster):
+        denied = cluster.delete_namespace("kiro", name)
+        assert (denied.ok, "cost-centre" in denied.message) == (False, True), denied.message
+    cluster.delete_namespace("kiro", name).passed()
+    cluster.api.wait_gone(path("namespaces", name), timeout=120)
+    assert "secrets" in {each.place.kind for each in entries(cluster, name)}
+
+
+@pytest.mark.nightly(reason="waits for a namespace's deletion")
+def test_every_deleter_is_recorded_and_the_record_finds_nothing_missing(cluster):
+    name = cluster.namespace("shop")
+    for each in ("pruned", "collected"):
+        cluster.api.create(path("configmaps", namespace=name), manifest("ConfigMap", each))
+    cluster.approve(request := cluster.delete_namespace("kiro", name).held())
+    cluster.wait_for(request, "Approved")
+    cluster.delete_namespace("kiro", name).passed()
+    # The namespace controller begins after five seconds.
+    cluster.api.request("DELETE", path("configmaps", "pruned", namespace=name))
+    record = path("configmaps", request, namespace="countersign")
+    waiting.until(
+        lambda: "lost" in cluster.api.get(record)["data"], "it was to be checked", timeout=120
+    )
+    data = cluster.api.get(record)["data"]
+    assert data["lost"] == "[]"
+    listed = {each["name"] for each in parse(data["inventory"])["objects"]}
+    assert (
+        listed
+        == {each.place.name for each in entries(cluster, name)} & {name, "pruned", "collected"}
+        == {name, "pruned", "collected"}
+    )
+
+
+@pytest.mark.nightly(reason="waits for a new API group")
+def test_scaling_a_custom_kind_is_recorded(cluster):
+    name, group = cluster.namespace("shop"), f"{unique('rollouts')}.example.com"
+    kind = definition("Rollout", group)
+    kind["spec"]["versions"][0]["subresources"] = {
+        "scale": {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
+    }
+    rules = [{"apiGroups": [group], "resources": ["rollouts/scale"], "verbs": ["get", "patch"]}]
+    labels = {"kube-countersign.dev/aggregate-to-agent": "true"}
+    rollouts = f"/apis/{group}/v1/namespaces/{name}/rollouts"
+    replicas = iter(range(2, 10_000))
+
+    def is_recorded():
+        cluster.patch("kiro", f"{rollouts}/web/scale", {"spec": {"replicas": next(replicas)}})
+        return any(each.place.resource == "rollouts" for each in entries(cluster, name))
+
+    with (
+        cluster.api.kept(path("customresourcedefinitions"), kind),
+        cluster.api.kept(
+            path("clusterroles"), manifest("ClusterRole", group, labels=labels, rules=rules)
+        ),
+    ):
+        waiting.until(lambda: cluster.api.request("GET", rollouts).ok, "it was to be served")
+        cluster.api.create(rollouts, manifest("Rollout", "web", {"replicas": 1}, api=f"{group}/v1"))
+        waiting.until(is_recorded, "the scaling was to be recorded")
