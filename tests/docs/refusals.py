@@ -60,6 +60,7 @@ ANSWERS = {
         )
     ),
     refusal.not_kept: (refusal.not_kept(CASE, REQUEST, ("pv-1",)),),
+    refusal.store_unwritable: (refusal.store_unwritable(CASE, REQUEST, "exceeded quota"),),
     refusal.dry_run: (refusal.dry_run(CASE, 1, ""),),
     refusal.limited: (refusal.limited(CASE, Full("kiro", 1, (REQUEST,))),),
     refusal.locked: (refusal.locked(CASE, None),),
