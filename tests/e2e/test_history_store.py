@@ -15,8 +15,10 @@ POLICIES = "admissionregistration.k8s.io/v1"
 
 
 def entries(cluster, namespace):
-    selected = f"?labelSelector=kube-countersign.dev/namespace={namespace}"
-    found = cluster.api.get(path("configmaps", namespace=STORE) + selected)["items"]
+    found = cluster.api.list(
+        path("configmaps", namespace=STORE),
+        labelSelector=f"kube-countersign.dev/namespace={namespace}",
+    )
     return [parse_entry(each) for each in found]
 
 
@@ -92,12 +94,9 @@ def test_every_deleter_is_recorded_and_the_record_finds_nothing_missing(cluster)
     )
     data = cluster.api.get(record)["data"]
     assert data["lost"] == "[]"
-    listed = {each["name"] for each in parse(data["inventory"])["objects"]}
-    assert (
-        listed
-        == {each.place.name for each in entries(cluster, name)} & {name, "pruned", "collected"}
-        == {name, "pruned", "collected"}
-    )
+    everything = {name, "pruned", "collected"}
+    assert {each["name"] for each in parse(data["inventory"])["objects"]} == everything
+    assert {each.place.name for each in entries(cluster, name)} >= everything
 
 
 @pytest.mark.nightly(reason="waits for a new API group")
