@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from countersign.cluster_state.targets import ApiTargets, namespace_path
+from countersign.cluster_state.targets import ApiTargets, listed_in, namespace_path
 from countersign.cluster_state.views import Look, Question
 from countersign.decision.queues import Queues
 from countersign.decision.quorum import MOST_APPROVALS
@@ -94,7 +94,11 @@ class ApiLiveLook(ApiTargets):
             approvals = [tasks.create_task(self._approvals(name, timeout)) for name in names]
             namespace = tasks.create_task(self._namespace(question.namespace, timeout))
             losses = {
-                target: tasks.create_task(self._losses(target, timeout, makers=question.makers))
+                target: tasks.create_task(
+                    self._losses(
+                        target, timeout, makers=question.makers, listed=listed_in(known, target)
+                    )
+                )
                 for target in question.losses
             }
             records = tasks.create_task(self._records(timeout)) if question.all_requests else None

@@ -5,7 +5,7 @@ The controller of a StatefulSet creates its claims, so the creator of the set co
 older volume has no known creator, since the volume may have older data.
 """
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Final, TypeAlias
 
@@ -99,11 +99,13 @@ def as_set(document: JsonObject) -> JsonObject:
     return {**what_owns(document), "spec": {"volumeClaimTemplates": names}}
 
 
-async def roots(api: Api, *, timeout: float) -> Mapping[GroupResource, str]:
-    """Where the API server serves each kind that has a maker, except claims; others' kinds may be
-    missing. Raises ApiError.
+async def roots(
+    api: Api, kinds: Collection[GroupResource] = NOTED - {CLAIMS}, *, timeout: float
+) -> Mapping[GroupResource, str]:
+    """Where the API server serves each of the kinds; others' kinds may be missing.
+
+    Raises ApiError.
     """
-    kinds = NOTED - {CLAIMS}
     found = {kind: _SERVED[kind.group] for kind in kinds if kind.group in _SERVED}
     others = {kind.group for kind in kinds} - {*_SERVED}
     groups = [

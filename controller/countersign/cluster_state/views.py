@@ -8,6 +8,7 @@ from typing import Protocol
 
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject
+from countersign.resources.deployers import Consumer, Reference
 from countersign.resources.types import (
     Losses,
     Namespace,
@@ -104,6 +105,9 @@ class LiveLook(Protocol):
 
     async def target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object; None if it no longer exists. Raises UnableError."""
+
+    async def consumers(self, source: Reference, *, timeout: float) -> list[Consumer]:
+        """The Kustomizations and HelmReleases that deploy from a source. Raises UnableError."""
 
     async def claims(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         """The names of all claims in a namespace. Raises UnableError."""
