@@ -54,6 +54,8 @@ A selector costs others next to nothing, unlike a condition.
 _SCALES: Final = Rule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
+_EVICTIONS: Final = Rule("", ["pods/eviction"], ["CREATE"])
+"""Not recorded, but denied while a request of the agent is pending (webhook/road.py)."""
 _WRITES: Final = ("CREATE", "UPDATE")
 
 
@@ -134,7 +136,12 @@ def keeping_entries(
     entries = []
     for index, shard in enumerate(shards):
         entries.append(
-            _entry(site, f"agents-{index}", [*deleted, *plain, _SCALES.body()], shard.only)
+            _entry(
+                site,
+                f"agents-{index}",
+                [*deleted, *plain, _SCALES.body(), _EVICTIONS.body()],
+                shard.only,
+            )
         )
         entries.append(
             _entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site))

@@ -39,7 +39,7 @@ from countersign.history.fields import changed, digest, substance
 from countersign.history.kinds import is_passing, is_sealed
 from countersign.http.admission_review import ReviewRefused, decode, encode
 from countersign.http.posts import Reply
-from countersign.kube.api import Api, ApiError, Clock
+from countersign.kube.api import Api, ApiError, Clock, ConflictError
 from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.policies.history import path_for
@@ -47,6 +47,7 @@ from countersign.resources.guarded_kinds import KINDS
 from countersign.resources.names import ANNOTATION_ENVIRONMENTS, API_VERSION
 from countersign.resources.outcomes import Outcome
 from countersign.resources.types import ChangeRequest, ProtectedEnvironment
+from countersign.rules import suspensions
 from countersign.rules.table import UNKEPT_SECRET
 from countersign.webhook.evaluate import Judge
 
@@ -107,6 +108,9 @@ class Recorder:
             has_own_rule = not self._contents and UNKEPT_SECRET.meets(request)
             if not has_own_rule and (refused := await self._road(request)):
                 return Reply(HTTPStatus.OK, encode(request.uid, refused))
+            if request.subresource == "eviction":  # it contains no pod to record
+                allowed = Answer(allowed=True, reason=Reason.NOT_GUARDED)
+                return Reply(HTTPStatus.OK, encode(request.uid, allowed))
             if (
                 request.operation is Operation.UPDATE
                 and not request.dry_run
@@ -226,7 +230,7 @@ class Recorder:
         entry = Entry(
             name=name_of_creation(created, who.username)
             if created
-            else f"change-{secrets.token_hex(6)}",
+            else suspensions.entry_name(request) or f"change-{secrets.token_hex(6)}",
             at=now,
             until=now + (span or _AT_LEAST),
             operation=request.operation.value,
@@ -279,6 +283,10 @@ class Recorder:
                     f"{self._root}/secrets", _seal(entry, made, data), timeout=_SECONDS
                 )
         except ApiError as error:
+            if isinstance(error, ConflictError) and entry.operation == Operation.UPDATE:
+                # An earlier attempt at the same suspension has the name (rules/suspensions.py).
+                again = entry._replace(name=f"change-{secrets.token_hex(6)}")
+                return await self._write(again, packed, environments)
             # Not the message: a policy that refuses a Secret may quote it.
             _log.error(
                 "not kept: %s of %a by %a: HTTP status %d",
