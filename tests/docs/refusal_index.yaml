@@ -22,6 +22,11 @@ Fields that delete data:
 - Agents may not write snapshot contents that delete their snapshot
 - Agents may not write the status of this kind, since controllers act on it
 - Agents may not finalize namespaces
+Flux and Argo CD:
+- Agents may not change what Flux applies or prunes
+- Agents may not change what Argo CD applies or prunes
+- Agents may not change a source from which Flux may deploy
+- Resuming what somebody else suspended requires approval
 A Secret that is not kept:
 - Nobody can undo the end of this Secret's values
 An account that is stronger than an agent:

@@ -20,6 +20,12 @@ from tests.support.world import HandClock, Memory, MemoryApi, path_of
 
 STORE = "countersign-history"
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
+_GROUPS = {
+    **dict.fromkeys(("controllerrevisions", "deployments", "replicasets"), "apps"),
+    "jobs": "batch",
+    "kustomizations": "kustomize.toolkit.fluxcd.io",
+    "things": "example.com",
+}
 
 
 class Kept:
@@ -53,7 +59,7 @@ class Kept:
 
     def show(self, operation, plural, old, new, by=KIRO, **more):
         self.world.now += timedelta(seconds=1)
-        group = {"deployments": "apps", "things": "example.com"}.get(plural, "")
+        group = _GROUPS.get(plural, "")
         request = {
             "uid": "1",
             "operation": operation,

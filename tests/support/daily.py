@@ -427,15 +427,25 @@ JOBS: Final = (
         ),
     ),
     Job(
-        "Use operators: a certificate, a database, a topic, an Argo CD Application",
+        "Use operators: a certificate, a database, a topic",
         (
             create("Certificate", group="cert-manager.io", spec={"secretName": "tls"}),
             create("Cluster", group="postgresql.cnpg.io", spec={"instances": 3}),
             create("KafkaTopic", group="kafka.strimzi.io", spec={"partitions": 3}),
+        ),
+    ),
+    Job(
+        "Create an Argo CD Application",
+        (
             create(
-                "Application", within="argocd", group="argoproj.io", spec={"project": "default"}
+                "Application",
+                within="argocd",
+                group="argoproj.io",
+                spec={"project": "default"},
+                refused=True,
             ),
         ),
+        person="creates it, or merges it in Git",
     ),
     Job(
         "Start pipelines and rollouts (Tekton, Argo, Knative) under an ordinary account",

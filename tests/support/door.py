@@ -60,6 +60,9 @@ class _Outside:
     async def target(self, *_, **__):
         return self.ask.read
 
+    async def consumers(self, *_, **__):
+        return []
+
     async def of(self, _):
         return self.built.strength
 

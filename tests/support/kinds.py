@@ -28,6 +28,7 @@ VERSIONS = {
     "rollouts": "argoproj.io/v1alpha1",
     "kustomizations": "kustomize.toolkit.fluxcd.io/v1",
     "helmreleases": "helm.toolkit.fluxcd.io/v2",
+    **dict.fromkeys(("gitrepositories", "helmcharts"), "source.toolkit.fluxcd.io/v1"),
     "storageclasses": "storage.k8s.io/v1",
     "priorityclasses": "scheduling.k8s.io/v1",
     "ingressclasses": "networking.k8s.io/v1",

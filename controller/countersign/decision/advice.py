@@ -10,7 +10,7 @@ from typing import Final
 
 from countersign.decision.classify import Deletion, stops
 from countersign.decision.decide import Facts
-from countersign.decision.own_work import maker, notes_of
+from countersign.decision.own_work import NEVER_OWN, maker, notes_of
 from countersign.decision.queues import of_requester
 from countersign.decision.request import Operation, Request
 from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, NOTED
@@ -74,6 +74,8 @@ def _whose(deletion: Deletion, facts: Facts) -> str:
         return f"{by.removeprefix(PERSON)} made it." if by else ""
     losses = facts.losses.get(deletion.target)
     for other, name in losses.examples if losses and deletion.kind != CLAIMS else ():
+        if other == NEVER_OWN:
+            return f'"{name}" is deleted with it, and that always requires approval.'
         if name and other not in own:
             return f'"{name}" goes with it, and {other.removeprefix(PERSON) or "somebody else"} made that.'
     return ""

@@ -27,7 +27,9 @@ UNKEPT: Final = DEPLOYERS | frozenset(
         "cluster.x-k8s.io": ("clusters",),
         "kafka.strimzi.io": ("kafkatopics",),
         "longhorn.io": ("volumes",),
+        "management.cattle.io": ("clusters",),
         "objectbucket.io": ("objectbucketclaims",),
+        "provisioning.cattle.io": ("clusters",),
         "rabbitmq.com": ("queues",),
     }.items()
     for resource in resources
