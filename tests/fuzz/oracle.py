@@ -345,6 +345,14 @@ class Oracle:
             != request.user.username
         ):
             return False
+        never_own = ["applications", "applicationsets", "helmreleases", "kustomizations"] + [
+            kind["resource"]
+            for each in self.world.listed("protectedenvironments")
+            if each["spec"].get("mode") != "Audit" and self._at_home([each], request.name)
+            for kind in each["spec"].get("resources", ())
+        ]
+        if any(self.world.listed(plural, namespace=request.name) for plural in never_own):
+            return False
         inside = {
             plural: self.world.listed(plural, namespace=request.name)
             for plural in ("persistentvolumeclaims", "services", "deployments")

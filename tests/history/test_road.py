@@ -139,3 +139,56 @@ def test_a_stop_is_refused_and_a_start_is_not(kept, plural, running, stopped):
     )
     assert not kept.show("UPDATE", plural, before, after)["allowed"]
     assert kept.show("UPDATE", plural, after, before)["allowed"]
+
+
+def owned_by(kind, uid="theirs"):
+    return {
+        "name": "one",
+        "uid": "1",
+        "ownerReferences": [{"kind": kind, "uid": uid, "controller": True}],
+    }
+
+
+@pytest.mark.parametrize(
+    ("resource", "owner", "rest", "is_free"),
+    [
+        ("pods", "Job", {"status": {"phase": "Running"}}, False),
+        ("pods", "Job", {"status": {"phase": "Succeeded"}}, True),
+        ("pods", "Workflow", {}, False),
+        ("pods", "StatefulSet", {}, True),
+        ("jobs", "CronJob", {}, False),
+        (
+            "jobs",
+            "CronJob",
+            {"status": {"conditions": [{"type": "Complete", "status": "True"}]}},
+            True,
+        ),
+        ("replicasets", "Deployment", {"spec": {"replicas": 0}}, False),
+        ("replicasets", "Deployment", {"spec": {"replicas": 2}}, True),
+        ("controllerrevisions", "StatefulSet", {}, False),
+    ],
+)
+@pytest.mark.usefixtures("waits")
+def test_only_what_a_controller_replaces_is_free(kept, resource, owner, rest, is_free):
+    old = {"metadata": owned_by(owner), **rest}
+    assert kept.show("DELETE", resource, old, None)["allowed"] is is_free
+
+
+@pytest.mark.usefixtures("waits")
+def test_the_pod_of_the_agents_own_job_is_free(kept):
+    kept.show("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
+    assert kept.show("DELETE", "pods", {"metadata": owned_by("Job", "mine")}, None)["allowed"]
+
+
+def test_evictions_are_denied_only_while_a_request_is_pending_and_never_recorded(kept):
+    def evict():
+        eviction = {"metadata": {"name": "one"}}
+        return kept.show("CREATE", "pods", None, eviction, subResource="eviction", name="one")[
+            "allowed"
+        ]
+
+    kept.world.put("/api/v1/namespaces/payments/pods/one", {"metadata": owned_by("ReplicaSet")})
+    assert evict()
+    assert not kept.changes()
+    kept.story.delete()
+    assert not evict()

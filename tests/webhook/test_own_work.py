@@ -98,9 +98,21 @@ def test_an_environment_that_protects_data_alone_keeps_the_old_rule(story):
 def test_data_of_others_without_a_claim_counts_there_too(story):
     story.change("protectedenvironments", "default", protect="Data")
     put(story, "deployments", within="preview", by=None)
-    put(story, "kafkatopics", "mine", within="preview")
     assert story.delete("preview").reason is Reason.OWN_WORK
     put(story, "kafkatopics", "theirs", within="preview", by=ERIN)
+    assert story.delete("preview").reason is Reason.PENDING
+
+
+@pytest.mark.parametrize("protect", ["Everything", "Data"])
+@pytest.mark.parametrize(
+    "kind", ["kustomizations", "helmreleases", "applications", "kafkatopics", "things"]
+)
+def test_what_is_never_own_work_alone_is_none_inside_a_namespace(story, kind, protect):
+    listed = [{"group": "example.com", "resource": "things"}]
+    story.change("protectedenvironments", "default", protect=protect, resources=listed)
+    assert story.delete("preview").reason is Reason.OWN_WORK
+    put(story, kind, within="preview")
+    assert delete(story, kind, within="preview").reason is Reason.PENDING
     assert story.delete("preview").reason is Reason.PENDING
 
 
@@ -264,7 +276,7 @@ def test_a_new_claim_on_an_old_volume_holds_old_data(story):
     assert delete(story, "persistentvolumeclaims", "fresh").reason is Reason.OWN_WORK
 
 
-@pytest.mark.parametrize("kind", [*RUNNING, "persistentvolumeclaims", "kafkatopics"])
+@pytest.mark.parametrize("kind", [*RUNNING, "persistentvolumeclaims"])
 def test_other_peoples_things_in_it_count(story, kind):
     put(story, kind, within="preview")
     assert story.delete("preview").reason is Reason.OWN_WORK
@@ -274,6 +286,8 @@ def test_other_peoples_things_in_it_count(story, kind):
 
 def test_what_a_controller_made_belongs_to_who_made_its_owner(story):
     put(story, "rabbitmqclusters", within="preview")
+    put(story, "persistentvolumeclaims", "data", within="preview", by=None)
+    own(story, "persistentvolumeclaims", "data", "rabbitmqclusters", within="preview")
     put(story, "services", "rabbit", within="preview", by=None)
     assert story.delete("preview").reason is Reason.PENDING
     own(story, "services", "rabbit", "rabbitmqclusters", within="preview")

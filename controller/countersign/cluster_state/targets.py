@@ -1,7 +1,7 @@
 """Reads the target of a change from the API server, and what its deletion would destroy."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
@@ -9,6 +9,8 @@ from urllib.parse import quote
 
 from countersign.cluster_state.makers import Makers, as_set, roots
 from countersign.cluster_state.owners import Ancestry, claims_under, is_scratch, what_owns
+from countersign.decision.own_work import NEVER_OWN
+from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import (
     METADATA_ONLY,
     Api,
@@ -18,10 +20,25 @@ from countersign.kube.api import (
 )
 from countersign.kube.document import JsonObject, name_of, namespace_of, text, uid_of
 from countersign.kube.errors import UnableError, WireError
-from countersign.resources.guarded_kinds import BUILT_IN, CLAIMS, NAMESPACES, SERVICES, fixed_losses
+from countersign.resources.data_owners import DATA_OWNERS, DEPLOYERS
+from countersign.resources.deployers import (
+    CONSUMERS,
+    Consumer,
+    Reference,
+    deploying_from,
+    parse_consumer,
+)
+from countersign.resources.guarded_kinds import (
+    BUILT_IN,
+    CLAIMS,
+    NAMESPACES,
+    NOTED,
+    SERVICES,
+    fixed_losses,
+)
 from countersign.resources.kept import RETAIN
 from countersign.resources.names import GROUP, LABEL_KEPT
-from countersign.resources.types import Losses, Target
+from countersign.resources.types import GroupResource, Losses, Mode, Target
 
 _AT_ONCE: Final = 50  # volumes that are read at the same time
 _FORBIDDEN: Final = 403
@@ -71,10 +88,30 @@ class ApiTargets:
             raise UnableError(f"the claims could not be read ({error}).") from error
         return tuple(name_of(claim) for claim in found)
 
-    async def _losses(
-        self, target: Target, timeout: float, *, makers: bool = False, cached: bool = False
-    ) -> Losses:
+    async def consumers(self, source: Reference, *, timeout: float) -> list[Consumer]:
         """Raises UnableError."""
+        try:
+            served = await roots(self._api, CONSUMERS, timeout=timeout)
+            found = await asyncio.gather(
+                *(
+                    self._all(f"{root}/{kind.resource}", partial(parse_consumer, kind), timeout)
+                    for kind, root in served.items()
+                )
+            )
+        except (ApiError, WireError) as error:
+            raise UnableError(f"Flux's objects could not be listed ({error}).") from error
+        return deploying_from(source, [each for of_kind in found for each in of_kind])
+
+    async def _losses(
+        self,
+        target: Target,
+        timeout: float,
+        *,
+        makers: bool = False,
+        cached: bool = False,
+        listed: Collection[GroupResource] = (),
+    ) -> Losses:
+        """`listed`: the result of `listed_in`. Raises UnableError."""
         fixed = fixed_losses(target)
         if fixed is not None and not makers:
             return fixed
@@ -85,7 +122,7 @@ class ApiTargets:
                     if target.kind == NAMESPACES
                     else self._claims_under(target, timeout, cached=cached)
                 )
-                return await self._with_makers(target, lost, timeout) if makers else lost
+                return await self._with_makers(target, lost, timeout, listed) if makers else lost
         except (ApiError, WireError, TimeoutError) as error:
             raise UnableError(f"counting the losses failed ({error}).") from error
 
@@ -130,7 +167,9 @@ class ApiTargets:
             else lost
         )
 
-    async def _with_makers(self, target: Target, lost: Losses, timeout: float) -> Losses:
+    async def _with_makers(
+        self, target: Target, lost: Losses, timeout: float, listed: Collection[GroupResource]
+    ) -> Losses:
         """The losses, and the people who created the objects.
 
         If a ClusterRole lacks rights, as before an upgrade, they count as unknown: then people can
@@ -139,13 +178,15 @@ class ApiTargets:
         Raises the errors of `_seen`.
         """
         try:
-            return await self._seen(target, lost, timeout)
+            return await self._seen(target, lost, timeout, listed)
         except ApiError as error:
             if error.status != _FORBIDDEN:
                 raise
             return replace(lost, makers=frozenset({""}), data_makers=frozenset({""}))
 
-    async def _seen(self, target: Target, lost: Losses, timeout: float) -> Losses:
+    async def _seen(
+        self, target: Target, lost: Losses, timeout: float, listed: Collection[GroupResource]
+    ) -> Losses:
         """The losses, and the people who created the claims that would be deleted, and in a
         namespace also all other guarded objects.
 
@@ -163,23 +204,14 @@ class ApiTargets:
         owning: list[JsonObject] = []
         if target.kind == NAMESPACES:
             going = {name_of(claim) for claim in claims if not is_scratch(claim)}
-            served = await roots(self._api, timeout=timeout)
-            within = path.removeprefix("/api/v1")
-            listed_kinds = await asyncio.gather(
-                *(
-                    self._all(
-                        f"{root}{within}/{kind.resource}", what_owns, timeout, accept=METADATA_ONLY
-                    )
-                    for kind, root in served.items()
+            contents = await self._contents(path, {*NOTED, *listed} - {CLAIMS}, timeout)
+            if name := await self._never_own(contents, claims, listed, timeout):
+                nobody = frozenset({""})
+                return replace(
+                    lost, makers=nobody, data_makers=nobody, examples=((NEVER_OWN, name),)
                 )
-            )
-            inside = [each for found in listed_kinds for each in found]
-            owning = [
-                each
-                for kind, found in zip(served, listed_kinds, strict=True)
-                if kind in BUILT_IN
-                for each in found
-            ]
+            inside = [each for of_kind in contents.values() for each in of_kind]
+            owning = [each for kind in contents if kind in BUILT_IN for each in contents[kind]]
 
         async def volume(name: str) -> JsonObject | None:
             return await self.target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
@@ -192,6 +224,54 @@ class ApiTargets:
             data_makers=frozenset(await found.of(owning, [])),
             examples=tuple(makers.items()),
         )
+
+    async def _contents(
+        self, namespace_at: str, kinds: Collection[GroupResource], timeout: float
+    ) -> Mapping[GroupResource, Sequence[JsonObject]]:
+        """The objects of these kinds in the namespace at a path. Raises ApiError, WireError."""
+        within = namespace_at.removeprefix("/api/v1")
+
+        async def of(kind: GroupResource, root: str) -> list[JsonObject]:
+            try:
+                return await self._all(
+                    f"{root}{within}/{kind.resource}", what_owns, timeout, accept=METADATA_ONLY
+                )
+            except NotFoundError:
+                if kind in NOTED:
+                    raise
+                return []  # environments also list cluster-scoped kinds
+
+        served = await roots(self._api, kinds, timeout=timeout)
+        found = await asyncio.gather(*(of(kind, root) for kind, root in served.items()))
+        return dict(zip(served, found, strict=True))
+
+    async def _never_own(
+        self,
+        contents: Mapping[GroupResource, Sequence[JsonObject]],
+        claims: Sequence[JsonObject],
+        listed: Collection[GroupResource],
+        timeout: float,
+    ) -> str:
+        """The name of an object that is never own work alone (decision/own_work.py), and so keeps
+        its namespace from being own work; "" if there is none. Raises UnableError.
+        """
+        ancestry = self._ancestry(timeout)
+        for kind, objects in contents.items():
+            for each in objects:
+                if kind in DEPLOYERS or kind in listed:
+                    return name_of(each)
+                if kind in DATA_OWNERS:
+                    owner = Target(
+                        kind.group,
+                        "",
+                        kind.resource,
+                        name_of(each),
+                        namespace_of(each),
+                        uid_of(each),
+                    )
+                    if (await claims_under(owner, (), claims, ancestry)).volumes is None:
+                        return name_of(each)
+        return ""
 
     def _ancestry(self, timeout: float) -> Ancestry:
         return Ancestry(self._api, partial(self.target, timeout=timeout))
@@ -280,6 +360,19 @@ class ApiTargets:
         """All objects of a collection, each converted by `parse`."""
         parts = self._api.parts(path, accept=accept, timeout=timeout, cached=cached)
         return [parse(each) async for part in parts for each in part.objects]
+
+
+def listed_in(snapshot: Snapshot, target: Target) -> frozenset[GroupResource]:
+    """For a namespace, the kinds that its enforcing environments list."""
+    namespace = snapshot.namespaces.get(target.name)
+    return frozenset(
+        kind
+        for each in snapshot.environments.values()
+        if target.kind == NAMESPACES
+        and each.mode is Mode.ENFORCE
+        and (namespace is None or each.covers(target.name, namespace.labels))
+        for kind in each.resources
+    )
 
 
 def target_path(target: Target) -> str:

@@ -19,6 +19,8 @@ from countersign.resources.outcomes import ReviewerVerdict
 from countersign.resources.types import Losses, Protect, ProtectedEnvironment, Target
 
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
+NEVER_OWN: Final = "\0"
+"""In `Losses.examples`, in place of the creator of an object that is never own work."""
 
 
 def maker(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:

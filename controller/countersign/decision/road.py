@@ -16,12 +16,14 @@ from countersign.decision.queues import of_requester
 from countersign.decision.quorum import Phase, standing
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, mapping, strings, text
+from countersign.kube.document import JsonObject, items, mapping, strings, text
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import ChangeRequest
 from countersign.signatures.statement import act_of
 
 _AFTERWARDS: Final = timedelta(hours=1)
+_REPLACING: Final = ("DaemonSet", "Node", "ReplicaSet", "ReplicationController", "StatefulSet")
+"""The controllers that are known to replace a pod. A Node stands for its static pods."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +112,34 @@ def ending(request: Request) -> str:
                 and after.get("replicas", 0 if request.subresource else 1) == 0
                 else ""
             )
+
+
+def is_irreplaceable(request: Request) -> bool:
+    """Whether the object has a controller that will not create it again: running work, or the
+    history of a rollout.
+    """
+    old = request.old_object
+    if not (controller := controller_of(old)):
+        return False
+    match str(request.kind):
+        case "pods":
+            has_ended = text(old, "status", "phase") in ("Succeeded", "Failed")
+            return not has_ended and text(controller, "kind") not in _REPLACING
+        case "jobs.batch":
+            return not any(
+                text(each, "type") in ("Complete", "Failed") and text(each, "status") == "True"
+                for each in items(old, "status", "conditions")
+            )
+        case "replicasets.apps":
+            return not mapping(old, "spec").get("replicas")
+        case kind:
+            return kind == "controllerrevisions.apps"
+
+
+def controller_of(document: JsonObject | None) -> JsonObject:
+    """The ownerReference of the object's controller; empty if it has none."""
+    owners = items(document, "metadata", "ownerReferences")
+    return next((each for each in owners if each.get("controller")), {})
 
 
 def _zeros(quota: JsonObject) -> set[str]:

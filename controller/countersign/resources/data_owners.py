@@ -91,6 +91,8 @@ _ROWS: Final = (
     _row("volumes.longhorn.io", "Longhorn volume"),
     # Whole clusters, and what owns namespaces.
     _row("clusters.cluster.x-k8s.io", "cluster"),
+    _row("clusters.management.cattle.io", "Rancher cluster", namespaced=False),
+    _row("clusters.provisioning.cattle.io", "Rancher cluster"),
     _row("profiles.kubeflow.org", "Kubeflow profile", namespaced=False),
     _row("tenants.capsule.clastix.io", "Capsule tenant", namespaced=False),
     _row("projects.management.cattle.io", "Rancher project"),

@@ -49,9 +49,9 @@ def agent_of(user: UserInfo, snapshot: Snapshot) -> Agent | None:
 
 
 def workload(case: Case) -> Finding:
-    if closed := _closed(case, "run anything under"):
+    if closed := always_denied(case, "run anything under"):
         return f"{closed} {KEEP_ACCOUNT}"
-    if not _is_stronger(case):
+    if not is_privileged(case):
         return None
     return without_name(case.request) or acts.running(case)
 
@@ -63,9 +63,9 @@ def without_name(request: Request) -> str:
 
 
 def token(case: Case) -> Finding:
-    if closed := _closed(case, "get tokens of"):
+    if closed := always_denied(case, "get tokens of"):
         return f"{closed} If a token is needed, the person you work for runs: kubectl -n {case.request.namespace} create token {case.account}"
-    if not _is_stronger(case):
+    if not is_privileged(case):
         return None
     if mapping(case.request.object, "spec").get("expirationSeconds", acts.HOUR) > acts.HOUR:
         return "People must sign for this token, and can sign for one hour at most. Ask for a shorter one (--duration=1h)."
@@ -73,9 +73,9 @@ def token(case: Case) -> Finding:
 
 
 def lasting_token(case: Case) -> Finding:
-    if closed := _closed(case, "get tokens of"):
+    if closed := always_denied(case, "get tokens of"):
         return f"{closed} {APPLY}"
-    if _is_stronger(case):
+    if is_privileged(case):
         return f"A token in a Secret never ends, so nobody can sign for one of the ServiceAccount {case.account}. Ask for a token of one hour."
     return None
 
@@ -87,16 +87,16 @@ def entering(case: Case) -> Finding:
     instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {case.request.name} -- sh"
     if _IN_ITS_NODE.of({"pod": mapping(case.read, "spec")}):
         return f"Agents may not enter pods that reach into their node, which holds the credentials of all its pods. {instead}"
-    if closed := _closed(case, "enter pods of"):
+    if closed := always_denied(case, "enter pods of"):
         return f"{closed} {instead}"
     if not case.strength.deep.isdisjoint({namespace, "*"}):
         if acts.has_secrets(mapping(case.read, "spec")):
             return f"Agents may not enter pods that hold Secrets next to an account that {STRONGER}. {instead}"
         return acts.entering(case)
-    return acts.entering(case) if _is_stronger(case) else None
+    return acts.entering(case) if is_privileged(case) else None
 
 
-def _is_stronger(case: Case) -> bool:
+def is_privileged(case: Case) -> bool:
     user = user_of(case.request.namespace, case.account)
     return (
         case.strength.has(case.request.namespace, case.account)
@@ -104,7 +104,7 @@ def _is_stronger(case: Case) -> bool:
     )
 
 
-def _closed(case: Case, deed: str) -> str:
+def always_denied(case: Case, deed: str) -> str:
     """Why nobody can sign for the use of the account; "" if somebody can, or if nobody has to."""
     namespace = case.request.namespace
     other = agent_of(user_of(namespace, case.account), case.snapshot)
@@ -112,7 +112,7 @@ def _closed(case: Case, deed: str) -> str:
         isinstance(case.who, Agent) and set(case.who.identities) <= set(other.identities)
     ):
         return f"Agents may not {deed} another agent, since the person you work for could then sign alone."
-    if not _is_stronger(case):
+    if not is_privileged(case):
         return ""
     further = {
         *case.strength.far,

@@ -9,6 +9,7 @@ from typing import Final
 
 from countersign.decision.classify import Access
 from countersign.kube.document import Json, JsonObject, canonical, items, mapping, text, uid_of
+from countersign.resources.deployers import FLUX
 from countersign.resources.digests import sha256
 from countersign.resources.pod_kinds import BUILT_IN
 from countersign.resources.types import Change, Target
@@ -41,6 +42,10 @@ def running(case: Case) -> Access:
     """Creating the workload and changing it to the same content are one act."""
     bound, lines = workload(case)
     sentence = f"This workload would run the agent's program as {_account(case)}."
+    if case.request.kind in FLUX:
+        sentence = f"Flux would apply and prune by this object as {_account(case)}."
+        if old := mapping(case.request.old_object, "spec"):  # the whole spec may not fit
+            lines = change_lines({"spec": old}, bound) or lines
     return access(case, "run", change("run", bound, (sentence, *lines)))
 
 

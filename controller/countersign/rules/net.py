@@ -240,7 +240,7 @@ def _for_gardener(rows: _Rows) -> tuple[_Rows, _Rows]:
     Policies have the rest.
     """
     inside = NAMESPACE.equals(KUBE_SYSTEM)
-    asked = [(row, asks) for row, asks in rows if row.account or row.unkept]
+    asked = [(row, asks) for row, asks in rows if row.account or row.unkept or row.lookup]
     return asked, [
         (replace(row, when=inside & row.when) if (row, asks) in asked else row, asks)
         for row, asks in rows

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import TypeAlias
 
 from countersign.decision.classify import Access
@@ -14,6 +15,7 @@ from countersign.kube.cel import TRUE, literals
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.terms import ALWAYS, NAMESPACE, Term
 from countersign.policies.objects import Rule
+from countersign.resources.deployers import Consumer
 from countersign.resources.types import GroupResource, Target
 
 
@@ -29,6 +31,19 @@ class Case:
     """The object that `Row.reads` names; None if it does not exist."""
     account: str = ""
     """The ServiceAccount that `Row.account` names."""
+    consumers: Sequence[Consumer] = ()
+    """For `Lookup.CONSUMERS`."""
+    suspended_by_requester: bool = False
+    """For `Lookup.SUSPENSION`."""
+
+
+class Lookup(Enum):
+    """What else the webhook reads for a rule."""
+
+    CONSUMERS = auto()
+    """The Kustomizations and HelmReleases that deploy from the requested source."""
+    SUSPENSION = auto()
+    """Who suspended the requested object."""
 
 
 Finding: TypeAlias = Access | str | None
@@ -102,6 +117,7 @@ class Row:
 
     unkept: bool = False
     """Whether it only applies while the history keeps no contents of Secrets."""
+    lookup: Lookup | None = None
 
     def finding(self, case: Case) -> Finding:
         """What it has against a request that meets it."""

@@ -28,12 +28,23 @@ from countersign.policies import data
 from countersign.policies.label import KEPT
 from countersign.policies.objects import Rule, rules_for
 from countersign.resources import pod_kinds
+from countersign.resources.data_owners import DEPLOYERS
+from countersign.resources.deployers import ARGO_CD, FLUX, SOURCES
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.names import RBAC
 from countersign.resources.types import GroupResource, Target
-from countersign.rules import accounts, cloud, pods, rights, secrets
+from countersign.rules import accounts, cloud, deployers, pods, rights, secrets
 from countersign.rules.accounts import APPLY, KEEP_ACCOUNT, STRONGER
-from countersign.rules.row import Case, Finding, Row
+from countersign.rules.deployer_changes import (
+    IS_FLUX,
+    NAMES_ACCOUNT,
+    RESUMES,
+    STEERS_ARGO_CD,
+    STEERS_FLUX,
+    STEERS_SOURCE,
+)
+from countersign.rules.row import Case, Finding, Lookup, Row
+from countersign.rules.suspensions import SUSPENDABLE
 
 _CREATE, _UPDATE, _WRITE, _CONNECT = ("CREATE",), ("UPDATE",), ("CREATE", "UPDATE"), ("CONNECT",)
 _SNAPSHOTS: Final = (
@@ -45,6 +56,10 @@ MARKED: Final = Rule("*", ["*"], _UPDATE)
 """Stands for the kinds that get an agent's label (policies/label.py)."""
 STATUSES: Final = Rule("*", ["*/status"], _UPDATE)
 """Stands for Kubernetes' own kinds whose deletion is held back."""
+_FLUX_STATUSES: Final = [
+    GroupResource(kind.group, f"{kind.resource}/status") for kind in (*FLUX, *SOURCES.values())
+]
+"""Flux prunes what the inventory in a status lists, and downloads the artifact that a status names."""
 
 _VOLUMES: Final = ["persistentvolumes"]
 _SETS: Final = [Rule("apps", ["statefulsets"], _UPDATE)]
@@ -77,7 +92,7 @@ _FOR_AGENTS: Final = (
     # A controller would delete data for the agent.
     Row(
         "NewOwner",
-        [MARKED, *rules_for([kind for kind in KEPT if kind != NAMESPACES], _CREATE)],
+        [MARKED, *rules_for([kind for kind in (*KEPT, *DEPLOYERS) if kind != NAMESPACES], _CREATE)],
         "Agents may not add ownerReferences to existing objects, or to new objects that hold data: deleting the owner would delete these "
         "objects without signatures. Do not change metadata.ownerReferences, or leave it out.",
         data.GAINS_OWNER,
@@ -101,7 +116,7 @@ _FOR_AGENTS: Final = (
     # status says Released.
     Row(
         "Status",
-        [STATUSES],
+        [STATUSES, *rules_for(_FLUX_STATUSES, _UPDATE)],
         "Agents may not write the status of this kind, since controllers act on it. Leave that to the controllers.",
         ~RESOURCE.among(_SIGNING),
         in_audit=True,
@@ -235,6 +250,39 @@ _FOR_AGENTS: Final = (
         rights.strong_binding,
         reads=rights.bound_role,
     ),
+    # Flux or Argo CD would apply or prune for the agent. `Resume` comes first, since the last
+    # approval counts, and the others bind the whole spec too.
+    Row(
+        "Resume",
+        rules_for(SUSPENDABLE, _UPDATE),
+        deployers.RESUME,
+        RESUMES,
+        deployers.resume,
+        lookup=Lookup.SUSPENSION,
+    ),
+    # With a judge, as for all rules about accounts: `undo` restores those after an approved deletion.
+    Row(
+        "FluxAsAdmin",
+        rules_for(FLUX, _WRITE),
+        deployers.FLUX_AS_ADMIN,
+        ~NAMES_ACCOUNT & STEERS_FLUX,
+        lambda _: deployers.FLUX_AS_ADMIN,
+    ),
+    Row(
+        "ArgoCD",
+        rules_for(ARGO_CD, _WRITE),
+        deployers.ARGO_CD_AS_ADMIN,
+        STEERS_ARGO_CD,
+        lambda _: deployers.ARGO_CD_AS_ADMIN,
+    ),
+    Row(
+        "FluxSource",
+        rules_for([*SOURCES.values()], _WRITE),
+        deployers.SOURCE,
+        STEERS_SOURCE,
+        deployers.source,
+        lookup=Lookup.CONSUMERS,
+    ),
     # The agent would act as another account.
     Row(
         "Revision",
@@ -277,7 +325,7 @@ _FOR_AGENTS: Final = (
         "CustomWorkload",
         [Rule(*each, _WRITE) for each in pod_kinds.OF_OTHERS.items()],
         f"Agents may not run anything under {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
-        IS_NEW | changed("spec"),
+        IS_FLUX.then(NAMES_ACCOUNT & STEERS_FLUX, IS_NEW | changed("spec")),
         accounts.workload,
         accounts.of_somebody(pods.CUSTOM_ACCOUNT, asks=True),
         account=pods.CUSTOM_ACCOUNT,

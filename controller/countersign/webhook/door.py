@@ -19,12 +19,15 @@ from countersign.decision.snapshot import Snapshot
 from countersign.escalation.posture.assess import user_of
 from countersign.escalation.posture.strength import AT_LEAST
 from countersign.escalation.posture.stronger_accounts import LiveStrengths
+from countersign.history.entry import store_of
 from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
+from countersign.resources.deployers import Reference
 from countersign.resources.guarded_kinds import NAMESPACES
 from countersign.resources.types import Mode, Target
+from countersign.rules import suspensions
 from countersign.rules.accounts import agent_of, home_of
-from countersign.rules.row import Case, Finding, Row, variables
+from countersign.rules.row import Case, Finding, Lookup, Row, variables
 from countersign.rules.table import RULES
 from countersign.webhook.annotations import saying, with_context
 
@@ -57,9 +60,16 @@ def refused_at_once(request: Request, snapshot: Snapshot) -> Answer | None:
 
 class Door:
     def __init__(
-        self, live: LiveLook, strengths: LiveStrengths, clock: Clock, *, unkept: bool = False
+        self,
+        live: LiveLook,
+        strengths: LiveStrengths,
+        clock: Clock,
+        *,
+        unkept: bool = False,
+        namespace: str = "countersign",
     ) -> None:
-        """`unkept`: whether the history leaves the contents of Secrets out."""
+        """`unkept`: whether the history leaves the contents of Secrets out. `namespace`: ours."""
+        self._history = store_of(namespace)
         self._rows = [row for row in RULES if unkept or not row.unkept]
         self._clock = clock
         self._live = live
@@ -153,6 +163,10 @@ class Door:
     ) -> Finding:
         case = await self._case(row, request, who, snapshot, timeout)
         account = case.account
+        if row.lookup is Lookup.SUSPENSION:
+            return row.finding(await self._with_suspension(case, timeout))
+        if row.lookup is Lookup.CONSUMERS:
+            return await self._by_consumers(row, case, timeout)
         if row.judge is None or row.cloud or row.unkept or (row.account and not account):
             return row.finding(case)  # these need nobody's rights
         case = replace(case, strength=await self._strengths.of(snapshot))
@@ -169,6 +183,33 @@ class Door:
                 strength=await self._strengths.checked(case.strength, request.namespace, account),
             )
         )
+
+    async def _with_suspension(self, case: Case, timeout: float) -> Case:
+        async def is_recorded(name: str) -> bool:
+            entry = Target("", "v1", "configmaps", name, self._history)
+            try:
+                return await self._live.target(entry, timeout=timeout) is not None
+            except UnableError:  # as with the history off; people can still approve
+                return False
+
+        return replace(
+            case, suspended_by_requester=await suspensions.is_own(case.request, is_recorded)
+        )
+
+    async def _by_consumers(self, row: Row, case: Case, timeout: float) -> Finding:
+        request = case.request
+        source = Reference(request.kind, request.namespace, request.target_name)
+        consumers = await self._live.consumers(source, timeout=timeout)
+        strength = await self._strengths.of(case.snapshot)
+        case = replace(case, consumers=consumers, strength=strength)
+        if isinstance(finding := row.finding(case), str):
+            return finding
+        for namespace, name in sorted(
+            {(each.reference.namespace, each.account) for each in consumers}
+        ):
+            if not agent_of(user_of(namespace, name), case.snapshot):
+                strength = await self._strengths.checked(strength, namespace, name)
+        return row.finding(replace(case, strength=strength))
 
 
 def _refuses(row: Row, snapshot: Snapshot) -> bool:

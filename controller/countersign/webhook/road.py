@@ -7,17 +7,18 @@ import asyncio
 import logging
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from countersign.decision import refusal
 from countersign.decision.advice import for_helm
 from countersign.decision.answer import Answer
-from countersign.decision.classify import Deletion, deletion_of, stops
+from countersign.decision.classify import PODS, Deletion, deletion_of, stops
 from countersign.decision.decide import Withhold
 from countersign.decision.identify import Agent
 from countersign.decision.own_work import maker
 from countersign.decision.request import Operation, Request
-from countersign.decision.road import Closed, closed_roads, ending
+from countersign.decision.road import Closed, closed_roads, controller_of, ending, is_irreplaceable
 from countersign.history.entry import Place, name_of_creation, store_of
 from countersign.history.kinds import is_passing
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
@@ -47,32 +48,29 @@ class Road:
 
     async def refusal(self, request: Request) -> Answer | None:
         """None if the request may go on. Raises UnableError while the cluster is not known."""
-        verb, clock = ending(request), self._outside.clock
+        is_eviction, clock = request.subresource == "eviction", self._outside.clock
+        verb = "evict" if is_eviction else ending(request)
         place = Place(
             request.group, request.version, request.resource, request.namespace, request.target_name
         )
         is_inside = request.namespace and request.kind != NAMESPACES
-        if (
-            not verb
-            or not (is_inside or verb == "cordon")
-            or is_passing(place, request.old_object or {})
-        ):
+        is_replaced = is_passing(place, request.old_object or {}) and not is_irreplaceable(request)
+        if not verb or not (is_inside or verb == "cordon") or is_replaced:
             return None
         started, snapshot = clock.monotonic(), self._outside.state.snapshot()
         who = snapshot.directory.identify(request.user)
-        roads = (
-            closed_roads(who, snapshot, clock.now(), request.namespace)
-            if isinstance(who, Agent)
-            else {}
-        )
-        if not roads or not isinstance(change := deletion_of(request), Deletion):
+        only = "" if request.kind == PODS else request.namespace
+        roads = closed_roads(who, snapshot, clock.now(), only) if isinstance(who, Agent) else {}
+        if not roads:
             return None
         try:
             async with asyncio.timeout(_SECONDS):
                 closed = await (
                     self._on_node(place.name, roads)
                     if verb == "cordon"
-                    else self._inside(request, change, roads)
+                    else self._evicting(request, place, roads)
+                    if is_eviction
+                    else self._inside(request, roads)
                 )
         except (CountersignError, TimeoutError) as error:
             _log.warning("reading whose %a is failed: %s", place.words, error)
@@ -85,7 +83,10 @@ class Road:
                 closed.request.meta.name,
                 " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
             )
-        answer = refusal.road_closed(closed, for_helm(change) if verb == "delete" else ())
+        change = deletion_of(request) if verb == "delete" else None
+        answer = refusal.road_closed(
+            closed, for_helm(change) if isinstance(change, Deletion) else ()
+        )
         answer = with_context(
             request, snapshot, Withhold(answer.reason, request=closed.request), answer=answer
         )
@@ -93,11 +94,26 @@ class Road:
         self._outside.metrics.decided(allowed=False, reason=answer.reason.value, seconds=seconds)
         return self._outside.recorded(request, answer, seconds) or answer
 
-    async def _inside(
-        self, request: Request, change: Deletion, roads: Mapping[str, Closed]
+    async def _evicting(
+        self, request: Request, place: Place, roads: Mapping[str, Closed]
     ) -> Closed | None:
-        is_free = await self._has_own_rule(request, change) or await self._is_own(request, change)
-        return None if is_free else roads[request.namespace]
+        """Also for a pod that is replaced: `kubectl drain` evicts after its cordon was denied."""
+        try:
+            pod = await self._api.get(place.path)
+        except NotFoundError:
+            return None
+        return await self._inside(replace(request, old_object=pod), roads)
+
+    async def _inside(self, request: Request, roads: Mapping[str, Closed]) -> Closed | None:
+        """A pod of another namespace counts like its node, since a drain ends them all."""
+        if not isinstance(change := deletion_of(request), Deletion):
+            return None
+        closed = roads.get(request.namespace)
+        if closed is None and (node := text(request.old_object, "spec", "nodeName")):
+            closed = await self._on_node(node, roads)
+        if closed is None or await self._has_own_rule(request, change):
+            return None
+        return None if await self._is_own(request, change) else closed
 
     async def _has_own_rule(self, request: Request, change: Deletion) -> bool:
         """Whether /validate judges it at the same time: for its kind, or since it owns data.
@@ -122,13 +138,16 @@ class Road:
             and maker(change.labels, change.annotations) == request.user.username
         ):
             return True
-        try:
-            await self._api.get(
-                f"{self._entries}/{name_of_creation(change.target.uid, request.user.username)}"
-            )
-        except NotFoundError:
-            return False
-        return True
+        uids = [change.target.uid]
+        if request.kind == PODS or is_irreplaceable(request):
+            uids.append(text(controller_of(request.old_object), "uid"))
+        for uid in filter(None, uids):
+            with suppress(NotFoundError):
+                await self._api.get(
+                    f"{self._entries}/{name_of_creation(uid, request.user.username)}"
+                )
+                return True
+        return False
 
     async def _on_node(self, node: str, roads: Mapping[str, Closed]) -> Closed | None:
         """A node counts like what runs on it. A drain begins with this."""
