@@ -817,6 +817,8 @@ rules:
 # Whose Ingress has caused the Service by which cert-manager answers a challenge.
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
+# Which of Flux's sources read the source that an agent changes.
+- {apiGroups: [source.toolkit.fluxcd.io], resources: [gitrepositories, helmcharts], verbs: [list]}
 # Whether an agent may enter a pod; and what runs on a node that it cordons after a refusal.
 - apiGroups: [""]
   resources: [pods]
@@ -885,7 +887,7 @@ rules:
 - {apiGroups: [kubeflow.org], resources: [profiles], verbs: [get, list]}
 - {apiGroups: [kustomize.toolkit.fluxcd.io], resources: [kustomizations], verbs: [get, list]}
 - {apiGroups: [longhorn.io], resources: [volumes], verbs: [get, list]}
-- {apiGroups: [management.cattle.io], resources: [projects], verbs: [get, list]}
+- {apiGroups: [management.cattle.io], resources: [clusters, projects], verbs: [get, list]}
 - {apiGroups: [minio.min.io], resources: [tenants], verbs: [get, list]}
 - {apiGroups: [mongodbcommunity.mongodb.com], resources: [mongodbcommunity], verbs: [get, list]}
 - {apiGroups: [mysql.oracle.com], resources: [innodbclusters], verbs: [get, list]}
@@ -897,6 +899,7 @@ rules:
 - {apiGroups: [planetscale.com], resources: [vitessclusters], verbs: [get, list]}
 - {apiGroups: [postgres-operator.crunchydata.com], resources: [postgresclusters], verbs: [get, list]}
 - {apiGroups: [postgresql.cnpg.io], resources: [clusters], verbs: [get, list]}
+- {apiGroups: [provisioning.cattle.io], resources: [clusters], verbs: [get, list]}
 - {apiGroups: [psmdb.percona.com], resources: [perconaservermongodbs], verbs: [get, list]}
 - {apiGroups: [pxc.percona.com], resources: [perconaxtradbclusters], verbs: [get, list]}
 - {apiGroups: [rabbitmq.com], resources: [queues, rabbitmqclusters], verbs: [get, list]}
