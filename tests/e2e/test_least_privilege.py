@@ -46,6 +46,10 @@ SELDOM = {
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
         ("get", "pods."): "an agent enters one",
         ("list", "pods."): "a refused agent cordons a node",
+        **{
+            ("list", f"{kind}.source.toolkit.fluxcd.io"): "an agent changes a source of Flux"
+            for kind in ("gitrepositories", "helmcharts")
+        },
         ("patch", f"changerequests.{OURS}"): "a refused agent tries another way",
         **{
             ("get", f"{kind}.cert-manager.io"): "whose work"

@@ -54,6 +54,8 @@ A selector costs others next to nothing, unlike a condition.
 _SCALES: Final = Rule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
+_EVICTIONS: Final = Rule("", ["pods/eviction"], ["CREATE"])
+"""Not recorded, but denied while a request of the agent is pending (webhook/road.py)."""
 _WRITES: Final = ("CREATE", "UPDATE")
 
 
@@ -146,7 +148,11 @@ def keeping_entries(
     scales = [_SCALES.body(), *_custom_scales(groups)]
     entries = []
     for index, shard in enumerate(shards):
-        entries.append(_entry(site, f"agents-{index}", [*deleted, *plain, *scales], shard.only))
+        entries.append(
+            _entry(
+                site, f"agents-{index}", [*deleted, *plain, *scales, _EVICTIONS.body()], shard.only
+            )
+        )
         entries.append(
             _entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site))
         )

@@ -123,6 +123,7 @@ def build_webhook(settings: Settings) -> Webhook:
         LiveStrengths(RightsBook(watches), ApiAccess(api)),
         clock,
         unkept=not settings.history_secrets,
+        namespace=settings.namespace,
     )
     recorder = Recorder(
         api,

@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from prometheus_client import CollectorRegistry, Counter
 
-from countersign.history.entry import DELETE, Entry
-from countersign.history.storage import config_map, is_permanent, sealed_body
+from countersign.history.entry import DELETE, UPDATE, Entry
+from countersign.history.storage import config_map, is_permanent, new_name, sealed_body
 from countersign.kube.api import Api, ApiError, ConflictError
 from countersign.kube.document import JsonObject
 
@@ -72,6 +72,11 @@ class EntryWriter:
             if entry.sealed:
                 await self._seal(stored, packed, labels)
         except ApiError as error:
+            if "already exists" in str(error) and not stored and entry.operation == UPDATE:
+                # An earlier attempt at the same suspension has the name (rules/suspensions.py).
+                return await self.write(
+                    entry._replace(name=new_name()), packed, environments, labels
+                )
             if stored and len(self._unsealed) >= _MOST_UNSEALED:
                 del self._unsealed[next(iter(self._unsealed))]
             if stored:

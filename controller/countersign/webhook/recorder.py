@@ -42,6 +42,7 @@ from countersign.resources.names import API_VERSION
 from countersign.resources.outcomes import Outcome
 from countersign.resources.retention import NEVER_PROMISED
 from countersign.resources.types import ChangeRequest, ProtectedEnvironment
+from countersign.rules import suspensions
 from countersign.rules.table import UNKEPT_SECRET
 from countersign.webhook.entry_writer import EntryWriter, Failure
 
@@ -101,7 +102,8 @@ class Recorder:
             has_own_rule = not self._contents and UNKEPT_SECRET.meets(request)
             if not has_own_rule and (refused := await self._road(request)):
                 return Reply(HTTPStatus.OK, encode(request.uid, refused))
-            lost = "" if request.dry_run else await self._record(request)
+            is_eviction = request.subresource == "eviction"  # it contains no pod to record
+            lost = "" if request.dry_run or is_eviction else await self._record(request)
         except UnableError as error:
             raise ReviewRefused(
                 f"Countersign cannot keep it now: {error}", HTTPStatus.SERVICE_UNAVAILABLE
@@ -261,7 +263,9 @@ class Recorder:
             else ""
         )
         entry = Entry(
-            name=name_of_creation(created, who.username) if created else new_name(),
+            name=name_of_creation(created, who.username)
+            if created
+            else suspensions.entry_name(request) or new_name(),
             at=now,
             until=now + (span or _AT_LEAST),
             operation=request.operation.value,
