@@ -18,7 +18,7 @@ from tests.support.replicas import KIRO_USER, request_in
 GROUPS = {
     "kustomizations": "kustomize.toolkit.fluxcd.io",
     "helmreleases": "helm.toolkit.fluxcd.io",
-    **dict.fromkeys(("applications", "applicationsets", "appprojects"), "argoproj.io"),
+    **dict.fromkeys(("applications", "applicationsets"), "argoproj.io"),
 }
 WITHOUT_LABELS = guards(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH)
 GIT = {"kind": "GitRepository", "name": "shop", "namespace": "payments"}

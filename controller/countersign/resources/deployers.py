@@ -16,11 +16,7 @@ HELM_RELEASES: Final = GroupResource("helm.toolkit.fluxcd.io", "helmreleases")
 FLUX: Final = (KUSTOMIZATIONS, HELM_RELEASES)
 """Flux impersonates `spec.serviceAccountName`. Without one, it acts as cluster-admin."""
 APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
-ARGO_CD: Final = (
-    APPLICATIONS,
-    GroupResource("argoproj.io", "applicationsets"),
-    GroupResource("argoproj.io", "appprojects"),
-)
+ARGO_CD: Final = (APPLICATIONS, GroupResource("argoproj.io", "applicationsets"))
 """Argo CD acts with its own credentials for the destination, unless its settings say otherwise."""
 SOURCES: Final = {
     kind: GroupResource(_SOURCE_GROUP, plural)

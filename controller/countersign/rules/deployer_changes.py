@@ -88,7 +88,7 @@ STEERS_ARGO_CD: Final = either(
             changed("status.operationState"),
             _TRIGGERED,
         ),
-        _differs("spec", ("description",)),
+        changed("spec"),
     ),
 )
 
