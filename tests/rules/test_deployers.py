@@ -131,10 +131,10 @@ def test_a_source_is_judged_like_its_most_privileged_consumer(kept):
     assert write(kept, "gitrepositories", None, version(1)).reason is Reason.FORBIDDEN
 
 
-def test_reviewers_read_what_changes_in_a_kustomization(kept):
-    old, new = (version(1, serviceAccountName="cleaner", path=each) for each in ("a", "b"))
+def test_reviewers_also_read_what_was_changed_freely_under_another_account(kept):
+    old, new = (version(1, serviceAccountName=each, path="empty") for each in ("weak", "cleaner"))
     assert kept.story.sign(request_in(write(kept, "kustomizations", old, new))).allowed
-    assert kept.world.requests()[0].change.lines[1:] == ('spec.path: "a" -> "b"',)
+    assert 'spec.path: absent -> "empty"' in kept.world.requests()[0].change.lines
     assert write(kept, "kustomizations", old, new).reason is Reason.APPROVED
 
 

@@ -44,8 +44,6 @@ def running(case: Case) -> Access:
     sentence = f"This workload would run the agent's program as {_account(case)}."
     if case.request.kind in FLUX:
         sentence = f"Flux would apply and prune by this object as {_account(case)}."
-        if old := mapping(case.request.old_object, "spec"):  # the whole spec may not fit
-            lines = change_lines({"spec": old}, bound) or lines
     return access(case, "run", change("run", bound, (sentence, *lines)))
 
 

@@ -61,8 +61,8 @@ def resume(case: Case) -> Finding:
 
 
 def _lines(case: Case) -> tuple[str, ...]:
-    old, new = (mapping(each, "spec") for each in (case.request.old_object, case.request.object))
-    return change_lines({"spec": old} if old else {}, {"spec": new})
+    """The whole spec, since the digest does not bind the old one."""
+    return change_lines({}, {"spec": mapping(case.request.object, "spec")})
 
 
 def _described(consumer: Consumer) -> str:
