@@ -128,6 +128,7 @@ def build_webhook(settings: Settings) -> Webhook:
         LiveStrengths(RightsBook(watches), ApiAccess(api)),
         clock,
         unkept=not settings.history_secrets,
+        namespace=settings.namespace,
     )
     recorder = Recorder(
         api,
