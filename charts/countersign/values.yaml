@@ -216,7 +216,7 @@ default:
   presets: []
   # Everything: also what runs in the namespaces, and what makes it reachable. Data: only namespaces, and what holds or owns data.
   protect: Everything
-  # How long people and agents may delete what they created themselves, while nobody else's work goes with it. "" is never. Needs Kubernetes 1.36.
+  # How long people and agents may delete what they created themselves, while nobody else's work goes with it. "" is never.
   ownWork: 24h
   # Under People and Everyone: whether people let their own changes through by touching a key, in place of signatures (docs/how-to.md).
   peopleConfirm: false

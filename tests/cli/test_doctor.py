@@ -364,6 +364,8 @@ def test_an_agent_without_an_account_holds_nobody_and_proves_nothing():
     del misspelt.objects["serviceaccounts", "agents", "kiro"]
     misspelt.put(account("kirro"))
     misspelt.answers = {question(name="q"): KubectlError(HELD, HELD)}
+    as_q = (each.replace(":kiro", ":q") for each in AS_KIRO)
+    misspelt.answers[(*CREATION, *as_q)] = json.dumps({"metadata": LABELLED})
     findings = examine(misspelt, NOW)
     assert findings[0].message.startswith("Protection is in force: agent q ")
     said = "agent kiro: There is no ServiceAccount agents/kiro, so this name holds nobody back. Did you mean agents/kirro?"

@@ -94,7 +94,7 @@ def test_make_targets_exist() -> None:
         return {
             target
             for text in code
-            for target in re.findall(r"(?:^|[\s=]\S*\s|^\S+=\S+ )make ([a-z0-9]+)", text)
+            for target in re.findall(r"(?:^|[\s=]\S*\s|^\S+=\S+ )make ([a-z0-9-]+)", text)
         } - _TARGETS
 
     assert faults_of(check) == {}

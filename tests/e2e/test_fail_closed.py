@@ -7,7 +7,7 @@ it, with nodes: `make chaos`.
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import manifest
+from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
 
 
 @pytest.fixture(scope="module")
@@ -33,6 +33,17 @@ def refused(cluster, name):
         assert "failed calling webhook" in answer.message, answer.message
     namespace = cluster.api.get(path("namespaces", name))
     assert (namespace["metadata"]["uid"], namespace["status"]["phase"]) == (uid, "Active")
+
+
+def test_agent_cannot_claim_a_persons_deployment_as_its_own_work(cluster, precious):
+    """The policy removes the forged creator. Without that policy, the write is denied."""
+    url = path("deployments", "claimed", namespace=precious)
+    cluster.api_as("alice").create(path("deployments", namespace=precious), deployment("claimed"))
+    creator = {CREATED_BY: "system:serviceaccount:agents:kiro"}
+    forged = {"metadata": {"labels": {AGENT: "kiro"}, "annotations": creator}}
+    if not (answer := cluster.patch("kiro", url, forged)).ok:
+        answer.refused("Only Countersign writes the annotation")
+    assert CREATED_BY not in cluster.api.get(url)["metadata"].get("annotations", {})
 
 
 def test_people_and_agents_deploy_and_people_delete(cluster, precious):
