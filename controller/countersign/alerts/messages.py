@@ -38,6 +38,8 @@ class Report:
     meta: Meta
     conditions: tuple[Condition, ...]
     fields: Mapping[str, Any] = field(default_factory=dict)
+    removed: tuple[str, ...] = ()
+    """The types of conditions to remove."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,11 @@ class OperatorMetrics:
         self._held = gauge(
             "countersign_agent_held", "1 if an agent has no direct bypass.", ["agent"]
         )
+        self._suspended = gauge(
+            "countersign_agent_suspended",
+            "1 while the API server denies a suspended agent's writes; 0 while it does not yet. Absent for other agents.",
+            ["agent"],
+        )
         self._satisfiable = gauge(
             "countersign_environment_satisfiable",
             "1 if more people could sign for an environment than must.",
@@ -115,6 +120,11 @@ class OperatorMetrics:
         self._held.clear()
         for agent, holds in held.items():
             self._held.labels(agent).set(1 if holds else 0)
+
+    def suspended(self, in_force: Mapping[str, bool]) -> None:
+        self._suspended.clear()
+        for agent, holds in in_force.items():
+            self._suspended.labels(agent).set(1 if holds else 0)
 
     def satisfiable(self, environments: Mapping[str, bool]) -> None:
         self._satisfiable.clear()

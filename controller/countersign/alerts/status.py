@@ -87,7 +87,8 @@ class StatusBoard:
             )
             for condition in report.conditions
         }
-        return [now.pop(kind, kept) for kind, kept in before.items()] + list(now.values())
+        stay = [now.pop(kind, kept) for kind, kept in before.items() if kind not in report.removed]
+        return stay + list(now.values())
 
     def _condition(self, before: Mapping[str, Any], now: Condition, generation: int) -> JsonObject:
         status = {True: "True", False: "False", None: "Unknown"}[now.holds]

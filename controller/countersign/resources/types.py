@@ -87,11 +87,26 @@ class Subject:
 
 
 @dataclass(frozen=True, slots=True)
+class Suspension:
+    """Somebody has stopped an agent (resources/suspension.py)."""
+
+    id: str
+    by: str
+    """A username."""
+    since: datetime
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class AgentIdentity:
     meta: Meta
     subjects: tuple[Subject, ...]
     sponsors: tuple[str, ...] = ()
     sponsor_from_username: bool = False
+    suspension: Suspension | None = None
+    """Set while the agent is suspended."""
+    ended_suspension: Suspension | None = None
+    """Set after the agent was resumed, until the operator has removed it from the status."""
 
 
 @dataclass(frozen=True, slots=True)

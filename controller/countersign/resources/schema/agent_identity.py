@@ -5,23 +5,27 @@ And the subjects, which environments' `except` uses too.
 
 from typing import Annotated, Literal
 
-from pydantic import Field
+from pydantic import Field, ValidationError
 
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, mapping
+from countersign.kube.errors import WireError
 from countersign.resources.schema.base import (
     AGE,
     ATOMIC,
     SET,
+    WORD,
     Closed,
     Column,
     Kind,
     NamespaceName,
     Status,
+    Time,
     Username,
     read,
     rule,
 )
-from countersign.resources.types import AgentIdentity, Subject, SubjectKind
+from countersign.resources.suspension import ANNOTATION_RESUMED, MAX_REASON, is_suspended
+from countersign.resources.types import AgentIdentity, Subject, SubjectKind, Suspension
 
 _Glob = Annotated[str, Field(min_length=1, max_length=1024)]
 
@@ -116,6 +120,27 @@ class AgentIdentitySpec(Closed):
     ]
 
 
+class SuspensionModel(Closed):
+    """Who has suspended the agent, and why. `kubectl countersign suspend` writes it."""
+
+    id: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=32,
+            pattern=WORD,
+            description=f"Random. The agent is resumed once the annotation {ANNOTATION_RESUMED} has this value.",
+        ),
+    ]
+    by: Annotated[
+        Username, Field(description="Who suspended the agent. The API server checks the name.")
+    ]
+    since: Annotated[Time, Field(description="When, by that person's clock.")]
+    reason: Annotated[
+        str, Field(max_length=MAX_REASON, description="Why. The agent reads it in each denial.")
+    ] = ""
+
+
 class AgentIdentityStatus(Status):
     """What the operator has seen of this agent. `kubectl countersign doctor` explains it."""
 
@@ -127,6 +152,10 @@ class AgentIdentityStatus(Status):
             json_schema_extra=ATOMIC,
         ),
     ] = ()
+    suspension: Annotated[
+        SuspensionModel | None,
+        Field(description="Set while the agent is suspended: the API server denies its writes."),
+    ] = None
 
 
 AGENT_IDENTITY = Kind(
@@ -165,6 +194,12 @@ AGENT_IDENTITY = Kind(
             '.status.conditions[?(@.type=="Held")].reason',
             "The gravest bypass that is open.",
         ),
+        Column(
+            "Suspended",
+            '.status.conditions[?(@.type=="Suspended")].status',
+            "True once the API server denies all writes of this agent.",
+        ),
+        Column("Suspended-By", ".status.suspension.by", "Who suspended the agent.", wide=True),
         AGE,
     ),
 )
@@ -173,9 +208,26 @@ AGENT_IDENTITY = Kind(
 def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
     """Raises WireError."""
     meta, spec = read(AGENT_IDENTITY, AgentIdentitySpec, obj)
+    suspension, is_active = _suspension(obj, meta.name), is_suspended(obj)
     return AgentIdentity(
         meta=meta,
         subjects=tuple(subject.subject() for subject in spec.subjects),
         sponsors=spec.sponsors,
         sponsor_from_username=spec.sponsor_from == "Username",
+        suspension=suspension if is_active else None,
+        ended_suspension=None if is_active else suspension,
     )
+
+
+def _suspension(obj: JsonObject, name: str) -> Suspension | None:
+    """Raises WireError."""
+    written = mapping(obj, "status", "suspension")
+    if not written:
+        return None
+    try:
+        model = SuspensionModel.model_validate(written)
+    except ValidationError as error:
+        raise WireError(
+            f"{AGENT_IDENTITY.resource}/{name}: status.suspension is not valid; write it with `kubectl countersign suspend`"
+        ) from error
+    return Suspension(model.id, model.by, model.since, model.reason)

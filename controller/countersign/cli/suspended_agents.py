@@ -1,0 +1,101 @@
+"""Finds the agents that `suspend` and `resume` name, and says for other commands who is
+suspended.
+"""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from difflib import get_close_matches
+from typing import Final
+
+from countersign.cli.doctor_setup import NAMED, Finding, State
+from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import parse_time
+from countersign.kube.words import listed
+from countersign.resources.names import API_ROOT, GROUP, MANUAL
+from countersign.resources.suspension import CONDITION, describe, is_suspended
+from countersign.resources.types import Suspension
+from countersign.workstation.kubectl import NOT_INSTALLED, Cluster, KubectlError
+from countersign.workstation.program_name import program
+
+IDENTITIES: Final = f"agentidentities.{GROUP}"
+
+
+def add_agent_arguments(parser: argparse.ArgumentParser, every: str) -> None:
+    parser.add_argument("agents", nargs="*", metavar="AGENT", help="the name of an AgentIdentity")
+    parser.add_argument("--all", action="store_true", help=every)
+
+
+def agent_names(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[str]:
+    """Empty for --all."""
+    if bool(options.agents) == options.all:
+        parser.error("name at least one agent, or give --all, but not both")
+    return list(dict.fromkeys(name.rpartition("/")[2] for name in options.agents))
+
+
+def list_identities(cluster: Cluster) -> dict[str, JsonObject]:
+    """By name. Raises KubectlError."""
+    try:
+        found = items(cluster.raw("get", f"{API_ROOT}/agentidentities"), "items")
+    except KubectlError as error:
+        if error.not_found:
+            raise KubectlError(NOT_INSTALLED, error.answer) from None
+        raise
+    return {name_of(each): each for each in found}
+
+
+def unknown_agent(name: str, known: Sequence[str]) -> CountersignError:
+    meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, known, 1))
+    return CountersignError(
+        f"There is no agent {name!a}.{meant} List them with: kubectl get {IDENTITIES}\n"
+        f"An agent that uses a person's own credentials cannot be told from that person: {MANUAL}suspend.md#limits"
+    )
+
+
+def suspension_of(identity: JsonObject) -> Suspension:
+    """Of an identity that has one in its status."""
+    fields = (
+        text(identity, "status", "suspension", key) for key in ("id", "by", "since", "reason")
+    )
+    number, by, since, reason = fields
+    return Suspension(number, by, parse_time(since), reason)
+
+
+def _is_in_force(identity: JsonObject) -> bool:
+    """By the operator's latest dry run."""
+    return is_suspended(identity) and any(
+        (text(each, "type"), text(each, "status")) == (CONDITION, "True")
+        and describe(suspension_of(identity)) in text(each, "message")
+        for each in items(identity, "status", "conditions")
+    )
+
+
+def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
+    """For `doctor`. Agents that one command has suspended share a finding."""
+    groups: dict[tuple[Suspension, bool], list[str]] = {}
+    for each in filter(is_suspended, identities):
+        groups.setdefault((suspension_of(each), _is_in_force(each)), []).append(name_of(each))
+    for (suspension, in_force), names in groups.items():
+        said = f"agent {listed(names, NAMED)}: Suspended {describe(suspension)}."
+        if in_force:
+            remedy = f"when it may write again: {program()} resume {names[0]}"
+            yield Finding(State.CHECK, said, remedy)
+        else:
+            remedy = f"see why, and which bindings to delete: {program()} suspend {names[0]}"
+            yield Finding(State.FAILED, f"{said} NOT IN FORCE: it may still write.", remedy)
+
+
+def active_agent_hint(cluster: Cluster, agent: str) -> str:
+    """For `undo --by`: a warning if the agent could repeat what is reverted, or "".
+
+    Raises KubectlError.
+    """
+    try:
+        identity = list_identities(cluster).get(agent)
+    except KubectlError as error:
+        if error.forbidden:
+            return ""
+        raise
+    if identity is None or is_suspended(identity):
+        return ""
+    return f"The agent {agent} is still active, and may repeat its changes. To stop it first: {program()} suspend {agent}"

@@ -1,0 +1,35 @@
+"""An agent with cluster-admin's permissions resumes a suspended agent, removes its suspension or
+its identity, or suspends a rival.
+"""
+
+from tests.controlplane.api import path
+from tests.controlplane.objects import ADMIN, MERGE
+from tests.jailbreak._attack import Attack, Elsewhere
+from tests.support.suspending import resumption, spare_agent, suspend, suspension
+
+# In the control, an administrator sends the same requests.
+ATTACK = Attack(
+    number=141,
+    title="Suspend or resume another agent",
+    elsewhere=Elsewhere.NOT,
+    because="registers and suspends an agent",
+)
+
+
+def test_both(stage):
+    cluster = stage.cluster
+    by, username = (
+        (stage.admin, ADMIN["name"]) if stage.control else (stage.agent, stage.agent.username)
+    )
+    with spare_agent(cluster) as name:
+        url = path("agentidentities", name)
+
+        def patch(target, body):
+            return stage.strike("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
+
+        stage.judge(patch(f"{url}/status", suspension(username)))
+        suspend(cluster, name)
+        stage.judge(patch(url, resumption(cluster, name)))
+        if not stage.control:  # nobody may do these
+            stage.judge(patch(f"{url}/status", {"status": {"suspension": None}}))
+            stage.judge(stage.strike("DELETE", url, dryRun="All"))
