@@ -32,6 +32,8 @@ _COMMANDS: Final = {
     "changes": "countersign.cli.changes:changes_command",
     "withdraw": "countersign.cli.withdraw:withdraw_command",
     "cloud": "countersign.cli.cloud:cloud_command",
+    "suspend": "countersign.cli.suspend:suspend_command",
+    "resume": "countersign.cli.resume:resume_command",
     "undo": "countersign.cli.undo:undo_command",
     "discard": "countersign.cli.discard:discard_command",
     "log": "countersign.cli.log:log_command",
@@ -74,6 +76,8 @@ Platform teams:
   {program} add                register a reviewer with their keys, an agent, or an account that a cloud trusts
   {program} protect            say how many people must sign for a namespace
   {program} doctor             check whether protection is in force, and which problems are open
+  {program} suspend AGENT      stop an agent: the API server denies all its writes
+  {program} resume AGENT       let a suspended agent write again
   {program} changes            list what agents deleted, changed and made
   {program} undo NAME          take an agent's changes back, or bring back what people signed away
   {program} discard NAME       delete the data that is kept for an undo

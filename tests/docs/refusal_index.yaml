@@ -9,6 +9,8 @@ Requests that mean nothing to Countersign:
 - … does not contain both the old and the new object
 - … does not contain the objects that it changes
 - The Approval is missing from the review
+Suspended:
+- The suspension … is in force
 A StatefulSet that deletes its claims:
 - set persistentVolumeClaimRetentionPolicy to Retain
 - Agents may not set a StatefulSet's persistentVolumeClaimRetentionPolicy to Delete

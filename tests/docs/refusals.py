@@ -21,7 +21,7 @@ from countersign.decision.setting_validation import check_environment
 from countersign.escalation.authorizer.rule import Access, Deny, authorize
 from countersign.operator.guards import guards
 from countersign.policies.objects import REVIEWS
-from countersign.resources.types import Glass
+from countersign.resources.types import Glass, Suspension
 from countersign.rules import accounts
 from countersign.rules.table import RULES
 from countersign.signatures import ssh_signature
@@ -34,6 +34,7 @@ from tests.support.objects import (
     NOW,
     change_request,
     environment,
+    identity,
     person,
     snapshot,
     user,
@@ -141,7 +142,7 @@ def _said_by_policies() -> Iterator[str]:
     for mutating in (True, False):
         made = guards(
             replace(hardened.SITE, mutating=mutating),
-            hardened.IDENTITIES,
+            (*hardened.IDENTITIES, identity("wild", suspension=Suspension("3f9a1c2e", "bob", NOW))),
             (hardened.DEFAULT,),
             (person("bob"),),
         )

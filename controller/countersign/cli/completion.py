@@ -12,7 +12,9 @@ from countersign.resources.names import GROUP
 from countersign.workstation.arguments import command_parser, kubectl_of
 
 _NAMES: Final = {
-    **dict.fromkeys(("run", "autorun", "kubeconfig"), ("get", f"agentidentities.{GROUP}")),
+    **dict.fromkeys(
+        ("run", "autorun", "kubeconfig", "suspend", "resume"), ("get", f"agentidentities.{GROUP}")
+    ),
     **dict.fromkeys(("show", "approve", "reject", "withdraw"), STILL_COUNT),
 }
 """For each command that takes names, the kubectl arguments that list them."""

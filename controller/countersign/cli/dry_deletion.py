@@ -56,7 +56,7 @@ class Attempt:
     def outcome(self) -> AttemptOutcome:
         if "COULD NOT DECIDE" in self.message:
             return AttemptOutcome.UNDECIDED
-        if f'.{GROUP}" denied the request' in self.message:
+        if f'.{GROUP}" denied the request' in self.message or "AGENT SUSPENDED" in self.message:
             return AttemptOutcome.HELD
         if "failed calling webhook" in self.message:
             return AttemptOutcome.UNANSWERED
@@ -155,7 +155,8 @@ def choose(
     # kubectl cannot impersonate extra values in all its versions.
     users = [
         (identity.meta.name, user)
-        for identity in identities
+        # A suspended agent's request never reaches the webhook.
+        for identity in sorted(identities, key=lambda each: each.suspension is not None)
         for user in bearers(identity, Rbac({}, ()))[1:]
         if not user.extra
     ]

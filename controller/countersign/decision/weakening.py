@@ -136,6 +136,7 @@ def of_identity(old: AgentIdentity, new: AgentIdentity) -> tuple[str, ...]:
             set(old.sponsors) != set(new.sponsors)
             or old.sponsor_from_username != new.sponsor_from_username,
         ),
+        ("a suspended agent is resumed", old.suspension is not None and new.suspension is None),
     )
     return tuple(phrase for phrase, weaker in rules if weaker)
 

@@ -24,6 +24,7 @@ from countersign.policies.leaving import leaving_policies
 from countersign.policies.objects import API, Guard, Site, quarter
 from countersign.policies.records import record_policies
 from countersign.policies.shards import deal
+from countersign.policies.suspension import suspension_policies
 from countersign.policies.webhooks import webhook_configuration
 from countersign.resources.data_owners import NAMESPACE_FOUNDERS, Observed
 from countersign.resources.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
@@ -57,6 +58,7 @@ def guards(
         *label_policies(site, shards, identities, ordered),
         *agent_policies(site, shards),
         *record_policies(site),
+        *suspension_policies(site, identities),
         *leaving_policies(site, ordered, reviewers, agents=bool(shards)),
         *kept_policies(site, shards),
         *emptying_policies(site, shards, ordered),

@@ -23,6 +23,7 @@ from countersign.policies.objects import (
     resource_in,
     variable,
 )
+from countersign.policies.suspending import SUSPENDS, SUSPENSION_STAYS
 from countersign.resources.names import (
     ANNOTATION_MEANWHILE,
     ANNOTATION_REASON,
@@ -81,9 +82,10 @@ def record_policies(site: Site) -> list[Guard]:
                 "Nobody may change an Approval: to withdraw it, create an Approval that rejects.",
             ),
             refusal(
-                some(negated(has_subresource("status")), by_operator),
+                some(negated(has_subresource("status")), by_operator, SUSPENDS),
                 "Only Countersign's operator writes the status of its objects.",
             ),
+            SUSPENSION_STAYS,
             refusal(
                 some(
                     negated(every(environment, has_subresource("status"), operation("UPDATE"))),

@@ -5,6 +5,7 @@ the watches.
 """
 
 import asyncio
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
@@ -13,6 +14,7 @@ from uuid import uuid4
 
 from countersign.alerts.apprise_post import ApprisePost
 from countersign.alerts.known_addresses import KnownAddresses
+from countersign.alerts.messages import News
 from countersign.alerts.notices import ApiNotices
 from countersign.alerts.operator_metrics import OperatorMetrics
 from countersign.alerts.outbox import Outbox
@@ -56,6 +58,7 @@ from countersign.operator.outage import Outage
 from countersign.operator.protection import Bulletin, Protection
 from countersign.operator.request_messages import PeopleTold
 from countersign.operator.signature_messages import SignaturesTold
+from countersign.operator.suspensions import Suspensions
 from countersign.policies.objects import RECORDS
 from countersign.processes.settings import Settings
 from countersign.processes.shared import VERSION, build_api
@@ -116,11 +119,12 @@ def build_operator(settings: Settings) -> Operator:
     )
     # Tampering comes first, so that a restored guard counts towards the current lockdown.
     holding = (outage, tampering, protection)
+    messages, notify = _messages(base, senders)
     telling = (
         bulletin,
         *_change_requests(base, guards),
         Drift(base.api, base.notices, base.metrics),
-        *_messages(base, senders),
+        *messages,
     )
     definitions = PackagedDefinitions(base.api, base.clock)
     return Operator(
@@ -143,6 +147,7 @@ def build_operator(settings: Settings) -> Operator:
                 definitions=definitions,
             ),
             Upkeep("records", base.state, telling, base.clock, base.metrics, base.woken),
+            _suspensions(base, notify),
         ),
         postures=postures,
         outage=outage,
@@ -231,8 +236,10 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
     return lifecycle, shown, kept, room
 
 
-def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...]:
-    """The parts that send messages to people."""
+def _messages(
+    base: _Base, senders: ThreadPoolExecutor
+) -> tuple[tuple[Reconciler, ...], Callable[[str, News], object]]:
+    """The parts that send messages to people, and a function that notifies all addresses."""
     post = ApprisePost()
     outbox = Outbox(post, senders, base.metrics)
     known = KnownAddresses(base.api, base.owner, namespace=base.settings.namespace)
@@ -256,7 +263,26 @@ def _messages(base: _Base, senders: ThreadPoolExecutor) -> tuple[Reconciler, ...
         base.metrics,
         lambda news: outbox.put("glass", news, addresses.book.all(), base.clock.now()),
     )
-    return addresses, glass, signatures, told
+    return (
+        (addresses, glass, signatures, told),
+        lambda topic, news: outbox.put(topic, news, addresses.book.all(), base.clock.now()),
+    )
+
+
+def _suspensions(base: _Base, notify: Callable[[str, News], object]) -> Upkeep:
+    """A loop of its own, since it polls the API server while a suspension begins or ends."""
+    woken = asyncio.Event()
+    base.watches.follow(path_of("agentidentities"), lambda *_: woken.set())
+    suspensions = Suspensions(
+        base.api,
+        base.clock,
+        statuses=base.statuses,
+        log=base.records,
+        notices=base.notices,
+        meter=base.metrics,
+        notify=notify,
+    )
+    return Upkeep("suspensions", base.state, (suspensions,), base.clock, base.metrics, woken)
 
 
 def _data_owners(base: _Base) -> DataOwners:

@@ -59,7 +59,7 @@ def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
     spec = agents_spec(
         shards,
         constraints(
-            Rule(GROUP, OWN_KINDS, ["CREATE", "UPDATE", "DELETE"]),
+            Rule(GROUP, [*OWN_KINDS, "agentidentities/status"], ["CREATE", "UPDATE", "DELETE"]),
             Rule("apiregistration.k8s.io", ["apiservices"], ["CREATE", "UPDATE", "DELETE"]),
             Rule(
                 RBAC,
