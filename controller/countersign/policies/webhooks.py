@@ -35,6 +35,7 @@ from countersign.policies.objects import (
     rules_for,
 )
 from countersign.policies.shards import Shard
+from countersign.policies.suspending import RESUMES
 from countersign.resources import levels
 from countersign.resources.guarded_kinds import (
     AUTOSCALERS,
@@ -471,7 +472,7 @@ def _own(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]
     held, tried = (_held_deletion(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT))
     matters = some(
         operation("CREATE"),
-        every(operation("UPDATE"), _spec_changed()),
+        every(operation("UPDATE"), some(_spec_changed(), RESUMES)),
         every(operation("DELETE"), held),
     )
     entries = [
