@@ -72,6 +72,7 @@ rules:
   - countersign-leaving
   - countersign-makers
   - countersign-records
+  - countersign-suspended
   verbs: [patch, delete]
 # Some of these names are those of earlier versions, whose guards it removes.
 - apiGroups: [admissionregistration.k8s.io]

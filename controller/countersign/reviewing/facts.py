@@ -34,6 +34,7 @@ from countersign.reviewing.change_requests import (
 from countersign.reviewing.cloud import last_moment
 from countersign.reviewing.fate import BACK, LOST, Fate, fate_of
 from countersign.reviewing.gravity import is_protected, use_of
+from countersign.reviewing.suspended_agent import suspension_notes
 
 _NOTHING: Final = "nothing, if it is brought back in time"
 
@@ -98,6 +99,7 @@ def undoing(request: JsonObject, now: datetime) -> Sequence[str]:
 def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:
     """What decides about one request."""
     yield Fact("Undo", undoing(request, now))
+    yield Fact("Suspended", suspension_notes(request), grave=True, folds=True)
     yield from about_the_target(request, now)
     yield Fact("Asked by", [asked_by(request)], folds=True)
     yield Fact("Reason", [reason_of(request)], folds=True)
@@ -243,6 +245,7 @@ def rows_of(requests: Sequence[JsonObject], now: datetime) -> Iterator[Row]:
             [each for each in fate.lost if each not in shared],
         )
         warnings = [
+            *suspension_notes(request),
             "Protected also from people" if is_protected(request) else "",
             "" if is_idle else f"In use: {_in_use(request)}",
             f"{LOST}: {'; '.join(lost)}" if lost else "",
