@@ -25,6 +25,7 @@ from countersign.cli.doctor_setup import (
     check_protect,
     without_namespaces,
 )
+from countersign.cli.suspended_agents import check_suspensions
 from countersign.escalation.posture.bypasses import BYPASSES
 from countersign.history.entry import store_of
 from countersign.kube.clock import SystemClock
@@ -168,6 +169,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *check_protect(environments),
         *check_owners(namespaces or (), ours),
         *_conditions(identities, "agent"),
+        *check_suspensions(identities),
         *_bypasses(identities),
         *_history(identities, store_of(own_namespace)),
         *_accounts(environments),
@@ -267,8 +269,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
                 and text(condition, "reason") != "Announced"
             ):
                 finding = Finding(State.OK, message)
-            elif kind == "Held" and status == "False":
-                continue  # `_bypasses` reports this, with remedies
+            elif kind in ("Held", "Suspended") and status == "False":
+                continue  # `_bypasses` and `check_suspensions` report these, with remedies
             else:
                 remedy = _REMEDIES.get(text(condition, "reason")) or _REMEDIES.get(kind, "")
                 finding = Finding(
