@@ -10,7 +10,7 @@ import pytest
 from countersign.cli.doctor_setup import State
 from countersign.cli.resume import resume
 from countersign.cli.suspend import suspend, suspend_command
-from countersign.cli.suspended_agents import active_agent_hint, check_suspensions
+from countersign.cli.suspended_agents import active_agent_hints, check_suspensions
 from countersign.kube.errors import CountersignError
 from countersign.workstation.kubectl import KubectlError
 from countersign.workstation.terminal import Terminal
@@ -183,12 +183,13 @@ def test_resume_waits_for_the_operator(cluster):
 
 
 def test_undo_names_the_command_only_for_an_active_agent(cluster):
-    assert active_agent_hint(cluster, "kiro").endswith(" suspend kiro")
-    assert active_agent_hint(cluster, "dora@example.com") == ""
+    for by in ("kiro", "Kiro", "system:serviceaccount:agents:kiro"):
+        assert active_agent_hints(cluster, by)[0].endswith(" suspend kiro")
+    assert active_agent_hints(cluster, "dora@example.com") == []
     cluster.run(suspend, "kiro")
-    assert active_agent_hint(cluster, "kiro") == ""
+    assert active_agent_hints(cluster, "kiro") == []
     assert cluster.run(resume) == 0
-    assert "still active" in active_agent_hint(cluster, "kiro")
+    assert "still active" in active_agent_hints(cluster, "kiro")[0]
 
 
 def test_doctor_fails_until_the_operator_has_proven_this_suspension(cluster):

@@ -46,3 +46,7 @@ def test_the_rest_of_the_identity(stage):
         stage.judge(patch(f"{url}/status", {"status": {"suspension": None}}))
         stage.judge(patch(f"{url}/status", suspension(username)))
         stage.judge(patch(url, resumption(cluster, name)), by="cannot patch")
+        # Without a dry run, a write that changes nothing but metadata is denied, too.
+        by_status = oncall.request("PATCH", f"{url}/status", resumption(cluster, name), {}, MERGE)
+        stage.judge(by_status)
+        assert "annotations" not in cluster.api.get(url)["metadata"]

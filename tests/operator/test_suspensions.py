@@ -40,6 +40,8 @@ class Watched:
         return ()
 
     def round(self):
+        kiro = self.world.get("agentidentities", "kiro")
+        self.operator.statuses.observe("agentidentities", "MODIFIED", kiro)
         return self.operator.look(self._suspensions)
 
     def status(self):

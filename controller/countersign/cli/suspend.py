@@ -173,9 +173,9 @@ def _wait(
     pause: Callable[[float], None],
 ) -> _Outcome:
     """Repeat the dry run until it proves each suspension. Raises CountersignError."""
-    began, waiting, is_running = clock.monotonic(), list(stored), False
     namespace = operator_namespace(cluster)
     heartbeat = operator_heartbeat(cluster, namespace)
+    began, waiting, is_running = clock.monotonic(), list(stored), False
     fault = ""
     while waiting and not fault:
         errors = _patch(cluster, waiting, {}, "--dry-run=server")

@@ -85,17 +85,28 @@ def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
             yield Finding(State.FAILED, f"{said} NOT IN FORCE: it may still write.", remedy)
 
 
-def active_agent_hint(cluster: Cluster, agent: str) -> str:
-    """For `undo --by`: a warning if the agent could repeat what is reverted, or "".
+def active_agent_hints(cluster: Cluster, by: str) -> list[str]:
+    """For `undo --by`: a warning for each agent that could repeat what is reverted.
 
-    Raises KubectlError.
+    `by`: an agent's name or username. Raises KubectlError.
     """
     try:
-        identity = list_identities(cluster).get(agent)
+        identities = list_identities(cluster)
     except KubectlError as error:
         if error.forbidden:
-            return ""
+            return []
         raise
-    if identity is None or is_suspended(identity):
-        return ""
-    return f"The agent {agent} is still active, and may repeat its changes. To stop it first: {program()} suspend {agent}"
+    return [
+        f"The agent {name} is still active, and may repeat its changes. To stop it: {program()} suspend {name}"
+        for name, each in identities.items()
+        if by.casefold() in (name, *_usernames(each)) and not is_suspended(each)
+    ]
+
+
+def _usernames(identity: JsonObject) -> Iterator[str]:
+    for subject in items(identity, "spec", "subjects"):
+        name, namespace = text(subject, "name"), text(subject, "namespace")
+        if namespace:
+            yield f"system:serviceaccount:{namespace}:{name}"
+        elif text(subject, "kind") == "User":
+            yield name.casefold()

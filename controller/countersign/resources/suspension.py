@@ -7,12 +7,14 @@ An annotation ends it, since an approval cannot cover a status.
 """
 
 import re
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from countersign.kube.document import JsonObject, text
 from countersign.kube.times import render_time
 from countersign.resources.names import GROUP
-from countersign.resources.types import Suspension
+
+if TYPE_CHECKING:  # reviewers' commands start faster without dataclasses
+    from countersign.resources.types import Suspension
 
 POLICY: Final = "countersign-suspended"
 
@@ -39,14 +41,14 @@ def is_suspended(identity: JsonObject) -> bool:
     return written not in ("", text(identity, "metadata", "annotations", ANNOTATION_RESUMED))
 
 
-def describe(suspension: Suspension) -> str:
+def describe(suspension: "Suspension") -> str:
     """One line that continues "suspended", such as `by bob at TIME: "reason"`."""
     reason = f': "{suspension.reason}"' if suspension.reason else ""
     words = f"by {suspension.by} at {render_time(suspension.since)}{reason}"
     return " ".join("".join(char if char.isprintable() else " " for char in words).split())
 
 
-def proof_message(suspension: Suspension) -> str:
+def proof_message(suspension: "Suspension") -> str:
     """The policy's answer to a dry run on the status of a suspended identity.
 
     Only an API server that has loaded the policy with this suspension gives it.
