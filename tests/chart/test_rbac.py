@@ -25,11 +25,12 @@ from countersign.resources.types import (
     Reviewer,
     Subject,
     SubjectKind,
+    Suspension,
 )
 from countersign.tampering.stand_in import stand_ins
 from tests.chart.rendering import NAMESPACE, Chart
 from tests.support.cloud import DEPLOYER
-from tests.support.objects import KIRO
+from tests.support.objects import KIRO, NOW
 from tests.support.rights import rights
 
 OURS = {"agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals"}
@@ -235,6 +236,7 @@ def test_the_operator_changes_its_own_guards_and_no_others(
             Meta(f"agent-{number}"),
             (Subject(SubjectKind.SERVICE_ACCOUNT, f"a{number}", "agents"),),
             ("alice",),
+            suspension=Suspension("3f9a1c2e", "bob", NOW),
         )
         for number in range(MAX_SHARDS)
     ]

@@ -136,6 +136,7 @@ def test_our_kinds_and_roles_exist() -> None:
         for file in (ROOT / "charts/countersign/crds").glob("*.yaml")
     ]
     kinds = {name[number] for name in definitions for number in ("plural", "singular")} | {"0"}
+    kinds.add("suspension")  # the prefix of an annotation
     made = (ROOT / "charts/countersign/templates").glob("*.*")
     names = set(
         re.findall(
@@ -146,6 +147,7 @@ def test_our_kinds_and_roles_exist() -> None:
     package = ROOT / "controller/countersign"
     secrets = ("certificates/authority.py", "certificates/validity.py", "alerts/known_addresses.py")
     guards = [*(package / "policies").rglob("*.py"), *(package / file for file in secrets)]
+    guards.append(package / "resources/suspension.py")
     names |= set(
         re.findall(r'"(countersign-[a-z-]+)"', "".join(file.read_text() for file in guards))
     )
