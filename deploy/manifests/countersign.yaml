@@ -474,6 +474,7 @@ rules:
   - countersign-leaving
   - countersign-makers
   - countersign-records
+  - countersign-suspended
   verbs: [patch, delete]
 # Some of these names are those of earlier versions, whose guards it removes.
 - apiGroups: [admissionregistration.k8s.io]
@@ -724,6 +725,9 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, protectedenvironments]
   verbs: [list]
+# `suspend`. The policy countersign-records narrows the patch to adding a suspension. The Lease shows whether an operator runs.
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities/status], verbs: [get, patch]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [countersign-operator], verbs: [get]}
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [get, list]

@@ -197,6 +197,40 @@ spec:
                 maxItems: 16
                 type: array
                 x-kubernetes-list-type: atomic
+              suspension:
+                description: 'Set while the agent is suspended: the API server denies its writes.'
+                properties:
+                  id:
+                    description: Random. The agent is resumed once the annotation suspension.kube-countersign.dev/resumed has this value.
+                    maxLength: 32
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
+                      message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                  by:
+                    description: Who suspended the agent. The API server checks the name.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  since:
+                    description: When, by that person's clock.
+                    maxLength: 64
+                    type: string
+                    x-kubernetes-validations:
+                    - rule: self.matches("^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$")
+                      message: write a time in UTC, such as 2027-11-01T00:00:00Z
+                    - message: there is no such day or hour
+                      rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
+                  reason:
+                    description: Why. The agent reads it in each denial.
+                    maxLength: 256
+                    type: string
+                required:
+                - id
+                - by
+                - since
+                type: object
             type: object
     subresources:
       status: {}
@@ -230,6 +264,15 @@ spec:
       type: string
       jsonPath: .status.conditions[?(@.type=="Held")].reason
       description: The gravest bypass that is open.
+    - name: Suspended
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Suspended")].status
+      description: True once the API server denies all writes of this agent.
+    - name: Suspended-By
+      type: string
+      jsonPath: .status.suspension.by
+      description: Who suspended the agent.
+      priority: 1
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
