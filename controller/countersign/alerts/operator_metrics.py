@@ -69,6 +69,11 @@ class OperatorMetrics:
             "1 if the operator found no direct bypass. It cannot see the permissions of an agent that uses a person's credentials.",
             ["agent"],
         )
+        self._suspended = gauge(
+            "countersign_agent_suspended",
+            "1 while the API server denies a suspended agent's writes; 0 while it does not yet. Absent for other agents.",
+            ["agent"],
+        )
         self._satisfiable = gauge(
             "countersign_environment_satisfiable",
             "1 if more people could sign for an environment than must.",
@@ -123,6 +128,11 @@ class OperatorMetrics:
         self._held.clear()
         for agent, holds in held.items():
             self._held.labels(agent).set(1 if holds else 0)
+
+    def suspended(self, in_force: Mapping[str, bool]) -> None:
+        self._suspended.clear()
+        for agent, holds in in_force.items():
+            self._suspended.labels(agent).set(1 if holds else 0)
 
     def satisfiable(self, environments: Mapping[str, bool]) -> None:
         self._satisfiable.clear()
