@@ -10,10 +10,10 @@ import os
 import ssl
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from statistics import median
+from statistics import mean, median
 
 import aiohttp
 
@@ -45,11 +45,11 @@ Creation = tuple[str, Json]
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """Of one RoleBinding a second. CPU seconds include what a process uses in that second anyway."""
+    """Of each RoleBinding. CPU seconds include what a process uses in that second anyway."""
 
-    webhook: float
-    operator: float
-    exec_ms: float
+    webhook: Sequence[float]
+    operator: Sequence[float]
+    exec_ms: Sequence[float]
 
 
 def _binding(namespace: str, name: str, role: str, subject: Json) -> Creation:
@@ -149,18 +149,19 @@ def cost(cluster: Running, binding: Callable[[str], Creation]) -> Cost:
         return (time.perf_counter() - began) * 1000
 
     enter()
-    before = [cpu_seconds(_pid(each)) for each in _PROCESSES]
+    used = {each: [cpu_seconds(_pid(each))] for each in _PROCESSES}
     for _ in range(WRITES):
         due = time.monotonic() + 1
         cluster.api.create(*binding(f"new-{next(_NUMBERS)}"))
         time.sleep(0.05)  # the watch event arrives first
         waited.append(enter())
         time.sleep(max(0, due - time.monotonic()))
+        for process, readings in used.items():
+            readings.append(cpu_seconds(_pid(process)))
     webhook, operator = (
-        (cpu_seconds(_pid(each)) - old) / WRITES
-        for each, old in zip(_PROCESSES, before, strict=True)
+        [after - before for before, after in itertools.pairwise(used[each])] for each in _PROCESSES
     )
-    return Cost(webhook, operator, median(waited))
+    return Cost(webhook, operator, waited)
 
 
 def measure(cluster: Running, size: int) -> tuple[Cost, float]:
@@ -171,7 +172,7 @@ def measure(cluster: Running, size: int) -> tuple[Cost, float]:
     person, account = cost(cluster, for_a_person), cost(cluster, for_an_account)
     peaks = [peak_megabytes(_pid(each)) for each in _PROCESSES]
     costs = "".join(
-        f" {each.webhook:>10.3f} {each.operator:>8.3f} {each.exec_ms:>7.0f}"
+        f" {mean(each.webhook):>10.3f} {mean(each.operator):>8.3f} {median(each.exec_ms):>7.0f}"
         for each in (person, account)
     )
     print(f"  {size:>10}{costs} {peaks[0]:>10.0f} {peaks[1]:>8.0f}", flush=True)
@@ -193,7 +194,7 @@ def cluster_main() -> int:
     progress, rows = Progress(sys.stderr), []
     with _cluster(progress) as cluster:
         print(
-            "\nOne RoleBinding a second, each followed by an agent's exec (CPU seconds; p50)\n\n"
+            "\nOne RoleBinding a second, each followed by an agent's exec (mean CPU seconds; p50)\n\n"
             "                for a person                for a privileged account    peak MiB\n"
             "  namespaces    webhook operator exec ms    webhook operator exec ms    webhook operator"
         )
@@ -204,10 +205,11 @@ def cluster_main() -> int:
     (first, _), (last, peak) = rows[0], rows[-1]
     print()
     times = f"times as much as with {SIZES[0]}"
+    # Medians, since the operator asks the authorizers once a minute, which may fall into any row.
     missed = [
-        misses("the webhook's CPU", last.webhook / first.webhook, GROWTH, times),
-        misses("the operator's CPU", last.operator / first.operator, GROWTH, times),
-        misses("exec", last.exec_ms / first.exec_ms, GROWTH, times),
+        misses("the webhook's CPU", median(last.webhook) / median(first.webhook), GROWTH, times),
+        misses("the operator's CPU", median(last.operator) / median(first.operator), GROWTH, times),
+        misses("exec", median(last.exec_ms) / median(first.exec_ms), GROWTH, times),
         misses("memory", peak, MEMORY_LIMIT, "MiB"),
     ]
     return int(any(missed))
