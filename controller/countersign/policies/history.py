@@ -54,6 +54,8 @@ A selector costs others next to nothing, unlike a condition.
 _SCALES: Final = Rule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
+_EVICTIONS: Final = Rule("", ["pods/eviction"], ["CREATE"])
+"""Not recorded, but denied while a request of the agent is pending (webhook/road.py)."""
 _WRITES: Final = ("CREATE", "UPDATE")
 
 
@@ -136,7 +138,9 @@ def keeping_entries(
     A rule for all groups would make every Lease, Event and access review pay for our conditions.
     """
     groups = sorted({*served} - UNSEEN_GROUPS)
-    deleted = _rules(CORE, groups, ["DELETE"])
+    # /validate gets each deletion of a namespace by an agent anyway, and records those that it
+    # allows. So an agent that repeats a denied one costs one call.
+    deleted = _rules([each for each in CORE if each != "namespaces"], groups, ["DELETE"])
     plain = _rules(
         [each for each in CORE if each not in _LABELLED[""]],
         [each for each in groups if each not in _LABELLED],
@@ -146,7 +150,11 @@ def keeping_entries(
     scales = [_SCALES.body(), *_custom_scales(groups)]
     entries = []
     for index, shard in enumerate(shards):
-        entries.append(_entry(site, f"agents-{index}", [*deleted, *plain, *scales], shard.only))
+        entries.append(
+            _entry(
+                site, f"agents-{index}", [*deleted, *plain, *scales, _EVICTIONS.body()], shard.only
+            )
+        )
         entries.append(
             _entry(site, f"labelled-{index}", labelled, shard.only, objectSelector=marked(site))
         )
