@@ -446,6 +446,7 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingwebhookconfigurations
+  - mutatingwebhookconfigurations
   - validatingadmissionpolicies
   - validatingadmissionpolicybindings
   - mutatingadmissionpolicies
@@ -474,6 +475,7 @@ rules:
   - countersign-leaving
   - countersign-makers
   - countersign-records
+  - countersign-suspended
   verbs: [patch, delete]
 # Some of these names are those of earlier versions, whose guards it removes.
 - apiGroups: [admissionregistration.k8s.io]
@@ -541,6 +543,11 @@ rules:
   - countersign-stand-in-people
   - countersign-stand-in-people-cloud
   - countersign-stand-in-people-inside
+  verbs: [patch, delete]
+# The webhook that sets labels where the mutating policy cannot be stored, as below Kubernetes 1.36.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations]
+  resourceNames: [countersign-label]
   verbs: [patch, delete]
 # The policies for all marks, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]
@@ -724,6 +731,9 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, protectedenvironments]
   verbs: [list]
+# `suspend`. The policy countersign-records narrows the patch to adding a suspension. The Lease shows whether an operator runs.
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities/status], verbs: [get, patch]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [countersign-operator], verbs: [get]}
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [get, list]

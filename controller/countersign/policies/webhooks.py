@@ -36,6 +36,7 @@ from countersign.policies.objects import (
 )
 from countersign.policies.shards import Shard
 from countersign.policies.split import split
+from countersign.policies.suspending import RESUMES
 from countersign.resources import levels
 from countersign.resources.guarded_kinds import (
     AUTOSCALERS,
@@ -474,7 +475,7 @@ def _own(site: Site, environments: Sequence[ProtectedEnvironment]) -> list[Json]
     held, tried = (_held_deletion(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT))
     matters = some(
         operation("CREATE"),
-        every(operation("UPDATE"), _spec_changed()),
+        every(operation("UPDATE"), some(_spec_changed(), RESUMES)),
         every(operation("DELETE"), held),
     )
     entries = [
