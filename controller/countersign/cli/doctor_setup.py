@@ -50,7 +50,7 @@ def check_people(environments: Sequence[JsonObject]) -> Finding:
         where = listed([name_of(each) for each in holding], NAMED)
         return Finding(
             State.OK,
-            f"People are held back too, and so are AI agents that use a person's login: environment {where}.",
+            f"People, and AI agents that use a person's login, are set to need approvals too (not tried by a dry run): environment {where}.",
         )
     return Finding(
         State.CHECK,
