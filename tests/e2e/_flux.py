@@ -1,0 +1,106 @@
+"""Flux's real kustomize-controller beside the local cluster.
+
+A web server on loopback takes the place of source-controller.
+"""
+
+import hashlib
+import io
+import json
+import os
+import subprocess
+import tarfile
+import threading
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import yaml
+
+from tests.controlplane import kubeconfig, waiting
+from tests.controlplane.api import Credentials, path
+from tests.controlplane.objects import MERGE, definition, manifest, unique
+
+PROGRAM = os.environ.get("KUSTOMIZE_CONTROLLER", "")
+DEFINITION = os.environ.get("KUSTOMIZATION_CRD", "")
+SOURCES, APPLIERS = "source.toolkit.fluxcd.io", "kustomize.toolkit.fluxcd.io"
+_SOURCE_KINDS = {
+    "Bucket": "buckets",
+    "ExternalArtifact": "externalartifacts",
+    "GitRepository": "gitrepositories",
+    "OCIRepository": "ocirepositories",
+}
+
+
+def _definitions():
+    yield yaml.safe_load(Path(DEFINITION).read_text())
+    for kind, plural in _SOURCE_KINDS.items():
+        body = definition(kind, SOURCES)
+        body["metadata"]["name"], body["spec"]["names"]["plural"] = f"{plural}.{SOURCES}", plural
+        body["spec"]["versions"][0]["subresources"] = {"status": {}}
+        yield body
+
+
+def _admin_kubeconfig(cluster, folder, stack):
+    home, name = cluster.namespace("flux-system"), unique("flux")
+    cluster.api.create(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
+    binding = {
+        "metadata": {"name": name},
+        "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": home}],
+    }
+    cluster.api.create(path("clusterrolebindings"), binding)
+    stack.callback(cluster.remove, path("clusterrolebindings", name))
+    url = path("serviceaccounts", name, namespace=home, subresource="token")
+    token = cluster.api.create(url, {"spec": {}})["status"]["token"]
+    server = kubeconfig.load(cluster.paths.kubeconfig).server
+    kubeconfig.save(folder / "kubeconfig", Credentials(server, name, token=token))
+    return folder / "kubeconfig"
+
+
+@contextmanager
+def running(cluster, folder):
+    """Yields the URL at which `folder/artifacts` is served."""
+    with ExitStack() as stack:
+        for body in _definitions():
+            cluster.api.create(path("customresourcedefinitions"), body)
+            url = path("customresourcedefinitions", body["metadata"]["name"])
+            stack.callback(cluster.remove, url)
+            waiting.until(
+                lambda url=url: "Established" in str(cluster.api.get(url)["status"]),
+                f"{url} was to be served",
+            )
+        (folder / "artifacts").mkdir()
+        handler = partial(SimpleHTTPRequestHandler, directory=folder / "artifacts")
+        server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), handler))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        stack.callback(server.shutdown)
+        controller = stack.enter_context(
+            subprocess.Popen(
+                [PROGRAM, "--metrics-addr=0", "--health-addr=0"],
+                env={"KUBECONFIG": str(_admin_kubeconfig(cluster, folder, stack))},
+                stderr=stack.enter_context((folder / "log").open("wb")),
+            )
+        )
+        stack.callback(controller.kill)
+        yield f"http://127.0.0.1:{server.server_port}"
+
+
+def publish(cluster, folder, url, home, files):
+    """A GitRepository `shop` whose artifact has these manifests, by their paths."""
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:gz") as archive:
+        for name, body in files.items():
+            member, content = tarfile.TarInfo(name), json.dumps(body).encode()
+            member.size = len(content)
+            archive.addfile(member, io.BytesIO(content))
+    (folder / "artifacts" / home).write_bytes(packed.getvalue())
+    collection = f"/apis/{SOURCES}/v1/namespaces/{home}/gitrepositories"
+    cluster.api.create(collection, manifest("GitRepository", "shop", {}, api=f"{SOURCES}/v1"))
+    artifact = {
+        "url": f"{url}/{home}",
+        "revision": "main@sha1:" + "0" * 40,
+        "digest": f"sha256:{hashlib.sha256(packed.getvalue()).hexdigest()}",
+    }
+    status = {"status": {"artifact": artifact}}
+    cluster.send("admin", "PATCH", f"{collection}/shop/status", status, MERGE).passed()
