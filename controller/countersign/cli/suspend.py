@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from json import dumps
 from typing import Final
 
@@ -40,6 +40,8 @@ _EXAMPLES: Final = """\
   {program} suspend kiro --reason "deletes ConfigMaps in shop"
   {program} suspend --all       every agent that is registered now"""
 _POLL: Final = 0.1
+_USUAL: Final = 1.5
+"""Seconds. The API server loads policies about once a second."""
 _RENEWED_WITHIN: Final = 5.0
 """Seconds. The operator renews its Lease every two."""
 _PATIENCE: Final = 30.0
@@ -138,17 +140,13 @@ def _store(
 
     An agent is missing if the cluster's version has no suspensions. Raises CountersignError.
     """
-    errors: list[KubectlError] = []
-    if active := [name for name, each in agents.items() if not is_suspended(each)]:
-        written = {
-            "id": new.id,
-            "by": new.by,
-            "since": render_time(new.since),
-            "reason": new.reason,
-        }
-        errors = _patch(cluster, active, {"status": {"suspension": written}})
-        # Somebody else may have suspended or deleted one of them at the same moment.
-        agents = {name: each for name, each in list_identities(cluster).items() if name in agents}
+    active = [name for name, each in agents.items() if not is_suspended(each)]
+    written = {"id": new.id, "by": new.by, "since": render_time(new.since), "reason": new.reason}
+    errors = _patch(cluster, active, {"status": {"suspension": written}}) if active else []
+    if not errors:
+        return {name: new if name in active else suspension_of(agents[name]) for name in agents}
+    # Somebody else may have suspended or deleted one of them at the same moment.
+    agents = {name: each for name, each in list_identities(cluster).items() if name in agents}
     stored = {name: suspension_of(each) for name, each in agents.items() if is_suspended(each)}
     for error in errors if len(stored) < len(agents) else ():
         if error.not_permitted:
@@ -173,10 +171,8 @@ def _wait(
     pause: Callable[[float], None],
 ) -> _Outcome:
     """Repeat the dry run until it proves each suspension. Raises CountersignError."""
-    namespace = operator_namespace(cluster)
-    heartbeat = operator_heartbeat(cluster, namespace)
-    began, waiting, is_running = clock.monotonic(), list(stored), False
-    fault = ""
+    began, waiting, fault = clock.monotonic(), list(stored), ""
+    operator = _Operator(cluster, terminal, clock)
     while waiting and not fault:
         errors = _patch(cluster, waiting, {}, "--dry-run=server")
         if any(error.not_permitted for error in errors):
@@ -190,16 +186,39 @@ def _wait(
             said = next((f"{each}\n" for each in errors if not proofs_in(each.answer)), "")
             fault = (
                 f"The suspension is stored, but no dry run has proven it within {_PATIENCE:.0f} s.\n"
-                f"{said}See why: kubectl -n {namespace} logs deployment/countersign-operator"
+                f"{said}See why: kubectl -n {operator.namespace} logs deployment/countersign-operator"
             )
-        elif not is_running and waited >= _RENEWED_WITHIN:
-            if heartbeat is not None and operator_heartbeat(cluster, namespace) == heartbeat:
-                fault = f"{_NO_OPERATOR} See why: kubectl -n {namespace} get pods"
-            else:
-                is_running = True
-                terminal.say("Waiting for the operator to write the admission policy…")
+        elif waited >= _USUAL and operator.is_down():
+            fault = f"{_NO_OPERATOR} See why: kubectl -n {operator.namespace} get pods"
         pause(_POLL)
     return _Outcome([name for name in stored if name not in waiting], fault)
+
+
+class _Operator:
+    """Compares two reads of the operator's Lease, so that this machine's clock does not count."""
+
+    def __init__(self, cluster: Cluster, terminal: Terminal, clock: Clock) -> None:
+        self._cluster = cluster
+        self._terminal = terminal
+        self._clock = clock
+        self._last: tuple[str | None, float] | None = None
+        """The latest heartbeat, and when to read the next one."""
+
+    @cached_property
+    def namespace(self) -> str:
+        return operator_namespace(self._cluster)
+
+    def is_down(self) -> bool:
+        """False until that is certain."""
+        if self._last is None:
+            self._terminal.say("Waiting for the operator to write the admission policy…")
+        elif self._clock.monotonic() < self._last[1]:
+            return False
+        heartbeat = operator_heartbeat(self._cluster, self.namespace)
+        if self._last is not None and heartbeat is not None and heartbeat == self._last[0]:
+            return True
+        self._last = (heartbeat, self._clock.monotonic() + _RENEWED_WITHIN)
+        return False
 
 
 def _show_proven(terminal: Terminal, proven: Mapping[str, Suspension], new: Suspension) -> None:
