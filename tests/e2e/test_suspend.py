@@ -54,6 +54,9 @@ def test_on_call_suspends_everybody_sees_it_and_an_administrator_resumes(
     cluster.approve(cluster.delete_namespace(agent, approved).held())
     pending = cluster.delete_namespace(agent, cluster.namespace("pending")).held()
 
+    assert (
+        f"countersign suspend {agent}" in admin.run(f"kubectl countersign undo --by {agent}").text
+    )
     said = run(oncall, f"suspend {agent} --reason 'deletes \"everything\"'")
     assert "Sessions that are already open continue" in said
     # No waiting: the command has returned.
