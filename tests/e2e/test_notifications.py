@@ -5,6 +5,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.support.notifications import http_server
+from tests.support.suspending import spare_agent, suspend
 
 pytestmark = pytest.mark.local_only(reason="gives the operator a folder of addresses on loopback")
 
@@ -50,3 +51,14 @@ def test_everybody_hears_how_it_ended(cluster, messages):
         "the decision was to be sent",
         timeout=60,
     )
+
+
+@pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
+def test_everybody_hears_of_a_suspension(cluster, messages):
+    with spare_agent(cluster) as name:
+        suspend(cluster, name)
+        waiting.until(
+            lambda: said(messages, f"Agent {name} suspended on "),
+            "the suspension was to be sent",
+            timeout=60,
+        )
