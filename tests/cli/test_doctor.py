@@ -103,7 +103,15 @@ def account(name):
     return each("ServiceAccount", name, namespace="agents")
 
 
-def cluster(*more, says=HELD, about="payments"):
+AS_KIRO = [each for each in question("payments") if each.startswith("--as")]
+CREATION = ("create", "namespace", "doctor-labelling-dry-run", "--dry-run=server", "--output=json")
+LABELLED = {
+    "labels": {"kube-countersign.dev/agent": "kiro"},
+    "annotations": {"kube-countersign.dev/created-by": "system:serviceaccount:agents:kiro"},
+}
+
+
+def cluster(*more, says=HELD, about="payments", created=LABELLED):
     """With one environment, one agent, and accounts for two.
 
     `says`: how kubectl ends on the dry run; "" where it succeeds.
@@ -117,11 +125,19 @@ def cluster(*more, says=HELD, about="payments"):
         account("kiro"),
         account("q"),
     )
-    return FakeKubectl(*usual, lease(), OPERATOR, *more, answers={question(about): answer})
+    answers = {question(about): answer, (*CREATION, *AS_KIRO): json.dumps({"metadata": created})}
+    return FakeKubectl(*usual, lease(), OPERATOR, *more, answers=answers)
 
 
 def messages(findings, state):
     return [finding.message for finding in findings if finding.state is state]
+
+
+@pytest.mark.parametrize("missing", LABELLED)
+def test_dry_run_without_our_label_or_annotation_is_reported(missing):
+    findings = examine(cluster(created={**LABELLED, missing: {}}), NOW)
+    assert any("are NOT labelled" in each for each in messages(findings, State.CHECK))
+    assert not any("are labelled" in each for each in messages(findings, State.OK))
 
 
 def test_a_refusal_is_the_proof_and_all_is_well():
@@ -348,6 +364,8 @@ def test_an_agent_without_an_account_holds_nobody_and_proves_nothing():
     del misspelt.objects["serviceaccounts", "agents", "kiro"]
     misspelt.put(account("kirro"))
     misspelt.answers = {question(name="q"): KubectlError(HELD, HELD)}
+    as_q = (each.replace(":kiro", ":q") for each in AS_KIRO)
+    misspelt.answers[(*CREATION, *as_q)] = json.dumps({"metadata": LABELLED})
     findings = examine(misspelt, NOW)
     assert findings[0].message.startswith("Protection is in force: agent q ")
     said = "agent kiro: There is no ServiceAccount agents/kiro, so this name holds nobody back. Did you mean agents/kirro?"

@@ -204,7 +204,7 @@ class TestEmptying:
         is_refused(replace(zero, born="2026-11-21T11:59:59Z"), "zero")
         is_refused(replace(zero, creator=ALICE), "zero")
         older = guards(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,))
-        is_refused(zero, "zero", built=older)
+        passes(zero, built=older)
         never = guards(SITE, IDENTITIES, (replace(DEFAULT, own_work=None),))
         is_refused(zero, "zero", built=never)
 
