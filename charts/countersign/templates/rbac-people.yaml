@@ -88,7 +88,7 @@ rules:
   verbs: [list]
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, protectedenvironments]
-  verbs: [list]
+  verbs: [get, list]
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [get, list]

@@ -9,10 +9,12 @@ from typing import Final
 
 from countersign.cli.history_store import Choice, Store, add_choice, look
 from countersign.cli.kept_records import own_login
+from countersign.cli.store_health import store_fault
 from countersign.history.entry import CREATE, DELETE, UPDATE
+from countersign.history.evidence import Change
 from countersign.history.fields import APPLIED, in_words, side
 from countersign.history.manifests import manifest
-from countersign.history.plan import Change, plan, verdicts
+from countersign.history.plan import by_object, plan, verdicts
 from countersign.history.room import DELETIONS, UPDATES
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, items, mapping
@@ -27,7 +29,7 @@ from countersign.workstation.terminal import Terminal, bold, green, red, write_d
 
 _DID: Final = {CREATE: "made", UPDATE: "changed", DELETE: "deleted"}
 _EXAMPLES: Final = """\
-  {program} changes --by kiro --since 2h    a line for each change
+  {program} changes --by kiro --since 2h    a line for each object
   {program} changes change-3f9a1c0b77d2     the difference
   {program} changes shop/settings           the differences of one object"""
 
@@ -61,13 +63,16 @@ def show_changes(
 ) -> None:
     """Raises CountersignError."""
     store = Store(cluster)
-    changes = store.opened(
+    changes = store.timeline(
         [each for each in store.chosen(choice) if each.by or choice.names or choice.namespace]
     )
     steps = plan(changes, look(cluster, (each.entry.place for each in changes)))
+    of = {each[-1].entry.place: each for each in by_object(changes)}
     rows = sorted(
-        (row for step in steps for row in verdicts(step)), key=lambda row: row[0].entry.at
+        (row for step in steps for row in verdicts(step, of[step.place])),
+        key=lambda row: row[0].entry.at,
     )
+    changes = [each for each in changes if each.selected]
     reach = _reach(store.reach(), changes, choice)
     if as_json:
         listed_changes = [
@@ -80,17 +85,23 @@ def show_changes(
         terminal.say(
             yellow("New changes are not kept: the chart's value history.enabled is false.")
         )
+    if fault := store_fault(cluster):
+        terminal.say(yellow(fault))
     if not rows:
-        terminal.say("No such changes are kept.")
+        terminal.say("No such changes are kept." if changes else store.what_would_match())
     elif choice.names:
         for change, verdict in rows:
             _show_difference(terminal, change, verdict)
         return
     else:
+        grouped: dict[str, list[tuple[Change, str]]] = {}
+        for row in rows:
+            grouped.setdefault(row[0].entry.place.words, []).append(row)
         terminal.table(
-            ("NAME", "AGE", "BY", "DID", "OBJECT", "UNDO", "FIELDS"),
-            [_row(change, verdict, now) for change, verdict in rows],
+            ("NAME", "AGE", "BY", "DID", "OBJECT", "CHANGES", "UNDO", "FIELDS"),
+            [_row(each, now) for each in grouped.values()],
         )
+        terminal.say(f"Changes: {len(rows)}. Objects: {len(grouped)}. NAME is the latest change.")
         terminal.say(f"\nTake them back: {program()} undo NAME, or undo --by AGENT --since TIME")
     for agent, times in reach.items():
         gaps = [
@@ -124,16 +135,18 @@ def _fields(change: Change) -> list[str]:
     return [in_words(each) for each in items(change.body, "fields") if each["path"][-1] != APPLIED]
 
 
-def _row(change: Change, verdict: str, now: datetime) -> Sequence[str]:
-    entry, fields = change.entry, _fields(change)
+def _row(rows: Sequence[tuple[Change, str]], now: datetime) -> Sequence[str]:
+    entry = rows[-1][0].entry
+    fields = sorted({name for each, _ in rows for name in _fields(each)})
     age = in_one_unit(now - entry.at)
     return (
         entry.name,
         age,
-        entry.by or "Kubernetes",
-        _DID[entry.operation],
+        ", ".join(dict.fromkeys(each.entry.by or "Kubernetes" for each, _ in rows)),
+        ", ".join(dict.fromkeys(_DID[each.entry.operation] for each, _ in rows)),
         entry.place.words,
-        verdict,
+        str(len(rows)),
+        "; ".join(dict.fromkeys(verdict for _, verdict in rows)),
         listed(fields, 2) if fields else "",
     )
 

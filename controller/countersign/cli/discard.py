@@ -80,7 +80,7 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
         )
     }
     if not volumes and not chosen:
-        terminal.say("Nothing is kept.")
+        terminal.say(_in_history(cluster) or "Nothing is kept.")
         return 0
     released = [
         volume for volume, each in volumes.items() if text(each, "status", "phase") != "Bound"
@@ -120,12 +120,27 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
         green("Done."),
         f" Volumes deleted: {len(released)}. Still in use, with their old policy: {len(in_use)}.",
     )
+    if not name and (rest := _in_history(cluster)):
+        terminal.say(rest)
     if in_use:
         terminal.say(
             "If somebody can still make a signed deletion of these volumes, Countersign keeps them again after a minute. "
             "If you want to uninstall Countersign, do it now."
         )
     return 0
+
+
+def _in_history(cluster: Cluster) -> str:
+    store = Store(cluster)
+    count = len(store.entries(Choice(), with_copies=True))
+    return (
+        (
+            f"The history still has {count} changes, which may contain old values of Secrets. "
+            f"After uninstalling, delete them with: kubectl delete namespace {store.namespace}"
+        )
+        if count
+        else ""
+    )
 
 
 def discard_changes(
@@ -138,7 +153,7 @@ def discard_changes(
     store = Store(cluster)
     entries = [
         each
-        for each in store.chosen(Choice(names=[name]))
+        for each in store.chosen(Choice(names=[name]), with_copies=True)
         if not secret or each.place.kind == "secrets"
     ]
     if not entries:

@@ -2,6 +2,7 @@
 
 import argparse
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import partial
@@ -22,14 +23,38 @@ from countersign.history.entry import (
     store_of,
     unpack,
 )
-from countersign.history.plan import Change
-from countersign.kube.document import JsonObject, items, name_of, namespace_of, parse, text
+from countersign.history.evidence import Change
+from countersign.kube.document import JsonObject, items, mapping, name_of, namespace_of, parse, text
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import LABEL_HISTORY
+from countersign.resources.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_HISTORY
 from countersign.workstation.arguments import ago
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.program_name import program
 
+LABEL_RUN: Final = f"{GROUP}/undo-run"
+"""On the entries that `undo` wrote: the name of that run."""
+LABEL_OWN: Final = f"{GROUP}/undo-own"
+"""The run undid changes of its own user, so `undo --by` that user must not select it again."""
+LABEL_FINISHED: Final = f"{GROUP}/undo-finished"
+"""On an entry that is no change, but lists the changes that a run has finished."""
+_SHORT: Final = {
+    "cm": "configmap",
+    "cj": "cronjob",
+    "deploy": "deployment",
+    "ds": "daemonset",
+    "ing": "ingress",
+    "hpa": "horizontalpodautoscaler",
+    "netpol": "networkpolicy",
+    "no": "node",
+    "ns": "namespace",
+    "pdb": "poddisruptionbudget",
+    "pv": "persistentvolume",
+    "pvc": "persistentvolumeclaim",
+    "quota": "resourcequota",
+    "sa": "serviceaccount",
+    "sts": "statefulset",
+    "svc": "service",
+}
 _PAGE: Final = 500
 _NAMES: Final = 200  # in one selector
 _FEW: Final = 5  # namespaces; for more, one list of the whole cluster is quicker
@@ -55,7 +80,20 @@ class Choice(NamedTuple):
         return (
             name in (entry.name, entry.name.removeprefix("change-"), entry.place.called)
             or f"{self.namespace}/{name}" == entry.place.called
+            or is_called(name, entry.place)
         )
+
+
+def is_called(name: str, place: Place) -> bool:
+    """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object."""
+    kind, _, rest = name.partition("/")
+    word, _, group = kind.lower().partition(".")
+    word = _SHORT.get(word, word)
+    return name == place.called or (
+        rest == place.name
+        and group in ("", place.group)
+        and place.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
+    )
 
 
 def add_choice(parser: argparse.ArgumentParser) -> None:
@@ -113,8 +151,45 @@ class Store:
         self.is_on = text(binding, "metadata", "annotations", LABEL_HISTORY) == "on"
         self.root = f"/api/v1/namespaces/{self.namespace}"
         self._bodies: dict[str, str] = {}
+        self._metadata: dict[str, JsonObject] = {}
+        self._listed: list[Entry] = []
 
-    def entries(self, choice: Choice) -> list[Entry]:
+    def label(self, entry: Entry, key: str) -> str:
+        return text(self._metadata.get(entry.name), "labels", key)
+
+    def environments(self, changes: Sequence[Change]) -> str:
+        known = (self._metadata.get(each.entry.name) for each in changes)
+        return max(
+            (text(each, "annotations", ANNOTATION_ENVIRONMENTS) for each in known), default=""
+        )
+
+    def timeline(self, entries: Sequence[Entry]) -> list[Change]:
+        """These changes, and as evidence the other entries of their objects in the last list."""
+        names, objects = {each.name for each in entries}, {each.place.words for each in entries}
+        undone: dict[str, list[str]] = {}
+        marks = everything(self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true")
+        for mark in marks if entries else ():
+            for name, left in mapping(unpack(text(mark, "binaryData", BODY)), "undone").items():
+                undone[name] = [each for each in left if each in undone.get(name, left)]
+        return [
+            each._replace(
+                selected=each.entry.name in names,
+                undone=each.entry.name in undone,
+                open_fields=undone.get(each.entry.name, ()),
+            )
+            for each in self.opened([each for each in self._listed if each.place.words in objects])
+        ]
+
+    def what_would_match(self) -> str:
+        counted = Counter(
+            f"--by {each.by} -n {each.place.home}".removesuffix(" -n ")
+            for each in self.entries(Choice())
+            if each.by
+        )
+        found = ", ".join(f"{flags} ({count})" for flags, count in counted.most_common(_FEW))
+        return f"No recorded change matches. {f'These would: {found}.' if found else 'The history is empty.'}"
+
+    def entries(self, choice: Choice, *, with_copies: bool = False) -> list[Entry]:
         selector = [f"{LABEL_HISTORY}={FORMAT}"]
         selector += [f"{LABEL_NAMESPACE}={choice.namespace}"] if choice.namespace else []
         selector += (
@@ -126,16 +201,31 @@ class Store:
             if self.namespace
             else ()
         ):
-            if (entry := parse_entry(document)) and choice.has(entry):
+            if (entry := parse_entry(document)) and not text(
+                document, "metadata", "labels", LABEL_FINISHED
+            ):
                 found.append(entry)
                 self._bodies[entry.name] = text(document, "binaryData", BODY)
-        return found
+                self._metadata[entry.name] = mapping(document, "metadata")
+        # Where people need approvals, the webhook records the writes of `undo` a second time.
+        saved = {_request(each) for each in found if self.label(each, LABEL_RUN)}
+        self._listed = [
+            each for each in found if self.label(each, LABEL_RUN) or _request(each) not in saved
+        ]
+        runs = choice._replace(names=())
+        return [
+            each
+            for each in (found if with_copies else self._listed)
+            if choice.has(each) or (self.label(each, LABEL_RUN) in choice.names and runs.has(each))
+        ]
 
-    def chosen(self, choice: Choice) -> list[Entry]:
+    def chosen(self, choice: Choice, *, with_copies: bool = False) -> list[Entry]:
         """The same for what people typed. Raises CountersignError for a name that nothing has."""
-        found = self.entries(choice)
+        found = self.entries(choice, with_copies=with_copies)
         for name in choice.names:
-            if not any(choice.calls(name, each) for each in found):
+            if not any(
+                choice.calls(name, each) or name == self.label(each, LABEL_RUN) for each in found
+            ):
                 raise CountersignError(
                     f"No data of {name!a} is kept. To list what can come back: {program()} undo, and {program()} changes"
                 )
@@ -175,6 +265,10 @@ class Store:
             text(get(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH) or "{}"
         )
         return found
+
+
+def _request(entry: Entry) -> tuple[str, ...]:
+    return entry.uid, entry.operation, entry.based_on, entry.username
 
 
 def get(cluster: Cluster, path: str) -> JsonObject:

@@ -16,8 +16,9 @@ from typing import Final, NamedTuple
 
 from countersign.cli.history_store import Choice, Store, look
 from countersign.history.entry import DELETE, Entry, Place
+from countersign.history.evidence import Change
 from countersign.history.kinds import CLAIMS, is_custom
-from countersign.history.plan import Action, Change, plan
+from countersign.history.plan import Action, plan
 from countersign.history.signed import Signed, signed_in
 from countersign.kube.document import (
     JsonObject,
@@ -31,6 +32,7 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
+from countersign.resources.kept import INVENTORY
 from countersign.resources.names import (
     ANNOTATION_REVOKED,
     ANNOTATION_UNDO,
@@ -72,6 +74,8 @@ class Record(NamedTuple):
     """`data.record`: target, requester, signers, approved, until, volumes and notCopied."""
     packed: str
     """The manifests."""
+    inventory: str = ""
+    """See history/inventory.py."""
 
     @property
     def target(self) -> JsonObject:
@@ -151,7 +155,7 @@ class Record(NamedTuple):
             self.called if self.is_namespace else text(self.target, "namespace"),
         )
         found = (
-            store.opened(
+            store.timeline(
                 [
                     each
                     for each in store.entries(Choice(since=signed.since, namespace=within))
@@ -161,7 +165,7 @@ class Record(NamedTuple):
             if signed
             else []
         )
-        whole = {each.entry.place for each in found if each.body}
+        whole = {each.entry.place for each in found if each.body and each.selected}
         return [*found, *(each for each in self.copies() if each.entry.place not in whole)]
 
 
@@ -210,6 +214,7 @@ def records(cluster: Cluster) -> list[Record]:
                 mapping(each, "metadata", "annotations"),
                 parse(text(each, "data", "record")),
                 text(each, "binaryData", "objects.json.gz"),
+                text(each, "data", INVENTORY),
             )
             for each in found
         ),
@@ -315,13 +320,21 @@ def has_released(record: Record, volumes: Mapping[str, JsonObject]) -> bool:
     )
 
 
-def revoke(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime) -> None:
+def revoke(
+    cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime, *, wait: bool
+) -> None:
     """End the signatures of these records.
 
     Otherwise they would delete again what comes back. Raises CountersignError.
     """
     for record in kept:
         mark(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
+
+    if kept and not wait:
+        terminal.say(
+            "This cluster's operator cannot end the old approval: it is valid until it expires."
+        )
+        return
 
     def have_ended() -> bool:
         requests = present(cluster, f"changerequests.{GROUP}", (each.name for each in kept))

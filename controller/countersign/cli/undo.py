@@ -8,7 +8,15 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.history_store import Choice, Store, add_choice
+from countersign.cli.history_store import (
+    LABEL_OWN,
+    LABEL_RUN,
+    Choice,
+    Store,
+    add_choice,
+    is_called,
+    look,
+)
 from countersign.cli.kept_records import (
     Record,
     deleted,
@@ -23,16 +31,20 @@ from countersign.cli.kept_records import (
     volumes_in_words,
     volumes_of,
 )
+from countersign.cli.store_health import store_fault
 from countersign.cli.undo_claims import needed_first
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
-from countersign.history.entry import DELETE
+from countersign.history.entry import DELETE, Entry, Place
+from countersign.history.evidence import Change, stored
+from countersign.history.inventory import is_vouched, missing, parse_inventory
 from countersign.history.kinds import CLAIMS
-from countersign.history.manifests import grants
-from countersign.history.plan import WRITING, Action, Change, Step
+from countersign.history.manifests import grants, without_conditions_since
+from countersign.history.plan import WRITING, Action, Step, by_object
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import items, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
+from countersign.kube.words import listed
 from countersign.resources.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_REVOKED,
@@ -79,8 +91,17 @@ def undo_command(arguments: Sequence[str]) -> int:
             ["--privileged"],
             "also write, without asking, what agents may not write themselves",
         ),
+        (["--accept-loss"], "also overwrite Secrets and delete objects that cannot be saved first"),
     ):
         parser.add_argument(*flags, action="store_true", help=does)
+    parser.add_argument(
+        "--except",
+        dest="without",
+        action="append",
+        default=[],
+        metavar="KIND/NAME",
+        help="leave this object out; may be repeated",
+    )
     options = parser.parse_intermixed_args(arguments)
     cluster, terminal, now = kubectl_of(options), Terminal(), SystemClock().now()
     choice, wishes = (
@@ -148,10 +169,14 @@ def undo(
         []
         if record
         else _chosen(
-            store, choice._replace(names=[called.get(name, name) for name in choice.names])
+            cluster, store, choice._replace(names=[called.get(name, name) for name in choice.names])
         )
     )
-    gone = {each.entry.uid for each in chosen if each.entry.operation == DELETE}
+    gone = {
+        each.entry.uid
+        for each in chosen
+        if each.entry.operation == DELETE and each.selected and not each.undone
+    }
     signed = (
         [record]
         if record
@@ -164,14 +189,34 @@ def undo(
     for each in signed:
         mark(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)  # 2
         wait_for_the_end(cluster, terminal, each)
-    changes = [*chosen, *(change for each in signed for change in each.changes(store))]
-    run, volumes = Run(cluster, terminal, kept, wishes, now), volumes_of(cluster, kept)
+    of_records = [
+        without_conditions_since(change, each.signed.since) if each.signed else change
+        for each in signed
+        for change in each.changes(store)
+    ]
+    changes = list(
+        {
+            (each.entry.name, each.entry.place): each
+            for each in sorted([*chosen, *of_records], key=lambda each: each.selected)
+        }.values()
+    )
+    if fault := store_fault(cluster):
+        terminal.say(yellow(fault))
+    if not (record or changes):
+        terminal.say(store.what_would_match())
+        return 0
+    run, volumes = Run(cluster, terminal, kept, wishes, now, store), volumes_of(cluster, kept)
     steps = run.plan(changes)
+    steps += _unrecorded(cluster, signed, changes)
     steps += run.plan(needed_first(kept, volumes, steps))
-    if wishes.replace and not store.is_on:
-        raise CountersignError(
-            "--replace needs the history, which keeps what it replaces. This cluster has none."
-        )
+    for name in wishes.without:
+        if not any(is_called(name, each.place) for each in steps):
+            raise CountersignError(
+                f"--except {name!a} matches none of the selected objects. Nothing was changed."
+            )
+    steps = [
+        each for each in steps if not any(is_called(name, each.place) for name in wishes.without)
+    ]
     if record:  # 3
         terminal.say(bold(f"Bring back {record.words}"))
         terminal.facts(_facts(record, steps, deleted(record, volumes, now)))
@@ -185,48 +230,103 @@ def undo(
     )
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say("There is nothing that this command can take back.")
-        return int(any(each.action is Action.CANNOT for each in steps))
+        return _report(terminal, run, steps, steps, set(), None)
     if not wishes.yes:
         agree(terminal, "Bring it back?" if record else "Take it back?", "--yes")
     if not wishes.privileged:
         _ask_about_power(cluster, terminal, steps, signed)
-    if not run.carry_out(steps, signed):  # 4
-        terminal.say(
-            yellow("Not all of it is back. Mend the causes, then run the same line again.")
-        )
-        return 1
-    terminal.say(
-        green(
-            f"{record.words[:1].upper()}{record.words[1:]} is back."
-            if record
-            else "It is taken back."
-        )
-    )
+    failed = run.carry_out(steps, signed)  # 4
+    return _report(terminal, run, steps, run.read_back(steps), failed, record)
+
+
+def _report(
+    terminal: Terminal,
+    run: Run,
+    steps: Sequence[Step],
+    after: Sequence[Step],
+    failed: set[Place],
+    record: Record | None,
+) -> int:
+    """Mark what was read back as undone, and count it. Returns the exit status."""
+    if not run.journal.finish([each for each in after if each.place not in failed]):
+        terminal.say(yellow(f"The changes are not marked as undone: {run.journal.fault}."))
+    left = {each.place: each.left for each in after if each.left}
+    for place, why in left.items():
+        if place not in failed:
+            terminal.say(yellow(f"Left: {place.words}:"), f" {why}.")
+    left = dict.fromkeys(failed, "see above") | left
+    rest = [each.action for each in steps if each.place not in left]
+    if run.journal.has_saved:
+        terminal.say(f"To reverse this undo: {program()} undo {run.journal.name} --created")
+    if record and not left:
+        terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is back."))
     if record and _not_copied(record):
         terminal.say(
             "Now create the objects again that were not kept (see above). Pods wait for their Secrets."
         )
-    return 0
-
-
-def _chosen(store: Store, choice: Choice) -> list[Change]:
-    """The name of an object alone means its latest change."""
-    entries = sorted(
-        (each for each in store.chosen(choice) if each.by or choice.names), key=lambda each: each.at
+    reasons = (
+        listed([f"{place.words}: {why.partition('. ')[0]}" for place, why in left.items()], 3)
+        if left
+        else ""
     )
-    if choice.names and not (choice.by or choice.since):
-        entries = list(
-            {
-                (name, each.place.kind): each
-                for each in entries
-                for name in choice.names
-                if choice.calls(name, each)
-            }.values()
+    terminal.say(
+        (yellow if left else green)(
+            f"{sum(each in WRITING for each in rest)} restored, {rest.count(Action.NOTHING)} already as before, "
+            f"{rest.count(Action.STAYS)} only named, {len(left)} left{f' ({reasons})' if left else ''}."
         )
-    # What `undo` itself did, and people, only if they are named.
-    elif not (choice.by or choice.names):
-        entries = [each for each in entries if each.agents]
-    return store.opened(entries)
+    )
+    return int(bool(left))
+
+
+def _unrecorded(
+    cluster: Cluster, signed: Sequence[Record], changes: Sequence[Change]
+) -> list[Step]:
+    """What approved deletions contained, and is gone without an entry."""
+    known = {each.entry.place for each in changes if each.selected}
+    seen = [each for record in signed for each in parse_inventory(record.inventory)]
+    places = {each.place for each in missing(seen, (each.entry for each in changes))} - known
+    return [
+        Step(Action.CANNOT, place, (), {}, {}).leave("the history has no entry of its deletion")
+        for place, found in look(cluster, places).items()
+        if not found
+    ]
+
+
+def _chosen(cluster: Cluster, store: Store, choice: Choice) -> list[Change]:
+    """The name of an object alone means its latest stored change."""
+
+    def is_meant(entry: Entry) -> bool:
+        if run := store.label(entry, LABEL_RUN):  # or the same command would undo its own work
+            is_named = not {run, entry.name, entry.name.removeprefix("change-")}.isdisjoint(
+                choice.names
+            )
+            return is_named or bool(choice.by and not store.label(entry, LABEL_OWN))
+        # People's changes only if they are named.
+        return bool(choice.names or (entry.by and (choice.by or entry.agents)))
+
+    changes = store.timeline(list(filter(is_meant, store.chosen(choice))))
+    selected = [each.entry for each in changes if each.selected]
+    for name in choice.names:
+        if len({each.place.namespace for each in selected if is_called(name, each.place)}) > 1:
+            raise CountersignError(
+                f"{name!a} has changes in several namespaces. Choose one with -n."
+            )
+    if not choice.names or choice.by or choice.since:
+        return changes
+    live = look(cluster, (each.entry.place for each in changes))
+    latest = {
+        (name, each.entry.place.words): each.entry.name
+        for some in by_object(changes)
+        for each in stored(some, live[some[-1].entry.place] or {})
+        for name in choice.names
+        if each.selected and choice.calls(name, each.entry)
+    }.values()
+    return [
+        each._replace(
+            selected=each.entry.name in latest or store.label(each.entry, LABEL_RUN) in choice.names
+        )
+        for each in changes
+    ]
 
 
 def _not_copied(record: Record) -> Sequence[str]:
@@ -268,8 +368,19 @@ def _facts(
 
 
 def _note(step: Step) -> str:
+    is_old_value = step.place.kind == "secrets" and step.action in (
+        Action.CHANGE_BACK,
+        Action.REPLACE,
+    )
     return "; ".join(
-        filter(None, (step.note, grants(step.wanted) if step.action in WRITING else ""))
+        filter(
+            None,
+            (
+                "puts back the Secret's old value" if is_old_value else "",
+                step.note,
+                grants(step.wanted) if step.action in WRITING else "",
+            ),
+        )
     )
 
 
@@ -285,6 +396,7 @@ def _show(terminal: Terminal, steps: Sequence[Step]) -> None:
     ]
     if rows:
         terminal.table(("STEP", "OBJECT", "NOTE"), rows)
+        terminal.say(f"Objects: {len(rows)}.")
 
 
 def _ask_about_power(
@@ -292,10 +404,13 @@ def _ask_about_power(
 ) -> None:
     """Raises CountersignError unless the person agrees."""
     # A record's own copies have no username: the operator wrote them.
+    seen = [each for record in signed for each in parse_inventory(record.inventory)]
     shown = [
         each
         for each in steps
-        if each.action in WRITING and any(change.entry.username for change in each.changes)
+        if each.action in WRITING
+        and any(change.entry.username for change in each.changes)
+        and not (each.action is Action.BRING_BACK and is_vouched(seen, each.place, each.wanted))
     ]
     if not shown:
         return

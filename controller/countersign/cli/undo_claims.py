@@ -13,8 +13,9 @@ from countersign.cli.kept_records import (
 )
 from countersign.cli.undo_objects import Restorer
 from countersign.history.entry import Place
+from countersign.history.evidence import Change
 from countersign.history.kinds import CLAIMS, is_custom
-from countersign.history.plan import Action, Change, Step
+from countersign.history.plan import Action, Step
 from countersign.kube.document import (
     JsonObject,
     items,
@@ -153,10 +154,10 @@ def put_claims_aside(
     restorer: Restorer,
     kept: Sequence[Record],
     steps: Sequence[Step],
-) -> None:
+) -> list[Step]:
     """Delete the new claims that have the names of old ones, and the workloads on them.
 
-    Their volumes stay. Raises CountersignError.
+    Their volumes stay. Returns the steps of those workloads. Raises CountersignError.
     """
     claims = [
         each
@@ -179,12 +180,11 @@ def put_claims_aside(
     ]
     for user in users:
         if (
-            uid_of(user.live) == uid_of(user.wanted)
-            or text(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+            text(user.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
             == "Delete"
         ):
             raise CountersignError(
-                f"{user.place.words} uses a claim that is to be replaced, and is not safe to delete. Delete it yourself, without its claims. Then run the same line again."
+                f"{user.place.words} uses a claim that is to be replaced, and its claims would be deleted with it. Set its persistentVolumeClaimRetentionPolicy.whenDeleted to Retain. Then run the same line again."
             )
     for claim in claims:
         if volume := volume_of(claim.live):
@@ -201,6 +201,7 @@ def put_claims_aside(
             )
     for each in (*users, *claims):
         restorer.remove(each)
+    return users
 
 
 def uses(document: JsonObject, claim: str) -> bool:

@@ -7,9 +7,12 @@ from itertools import groupby
 from typing import Final
 
 from countersign.cli.history_store import get
-from countersign.history.entry import LABEL_ASIDE, Place
+from countersign.cli.undo_journal import Journal, Write
+from countersign.history.entry import CREATE, DELETE, LABEL_ASIDE, UPDATE, Place
 from countersign.history.fields import is_our_mark
+from countersign.history.helm import revision_of
 from countersign.history.kinds import DEFINITIONS, is_custom
+from countersign.history.managers import handed_back
 from countersign.history.manifests import manifest
 from countersign.history.plan import MANAGER, Action, Step, step_for
 from countersign.kube.document import Json, JsonObject, items, mapping, strings, text, uid_of
@@ -21,6 +24,7 @@ from countersign.workstation.terminal import Terminal, red, yellow
 _TAKEN: Final = "is already allocated"
 _AS_US: Final = f"?fieldManager={MANAGER}"
 _ATTEMPTS: Final = 5
+_BATCH: Final = 100
 # Until the status is back: Strimzi would give the cluster a new ID.
 _PAUSED: Final = "strimzi.io/pause-reconciliation"
 _RUNNING: Final = ("apps", "batch")
@@ -42,6 +46,8 @@ def _wave(step: Step) -> int:
     Secrets come before their owners, which would make new passwords.
     """
     place = step.place
+    if step.action is Action.DELETE and revision_of(place.name)[0]:
+        return 6  # until then, an interrupted undo knows that it is about a Helm release
     if step.action is Action.DELETE or place.kind == DEFINITIONS:
         return 0
     if place.kind == "resourcequotas" and step.action is Action.BRING_BACK:
@@ -64,8 +70,17 @@ class Restorer:
     """
 
     def __init__(
-        self, cluster: Cluster, terminal: Terminal, steps: Sequence[Step], *, replace: bool
+        self,
+        cluster: Cluster,
+        terminal: Terminal,
+        steps: Sequence[Step],
+        journal: Journal,
+        *,
+        replace: bool,
+        accept_loss: bool,
     ) -> None:
+        self._journal = journal
+        self._accept_loss = accept_loss
         self._cluster = cluster
         self._terminal = terminal
         self._replace = replace
@@ -76,10 +91,41 @@ class Restorer:
 
     def run(self, steps: Iterable[Step]) -> None:
         for _, wave in groupby(sorted(steps, key=_wave), _wave):
-            at_once(*(partial(self._attempt, each) for each in wave))
+            waiting = list(wave)
+            for start in range(0, len(waiting), _BATCH):
+                if saved := self._saved(waiting[start : start + _BATCH]):
+                    at_once(*(partial(self._attempt, each) for each in saved))
+                if len(waiting) > _BATCH:
+                    done = min(start + _BATCH, len(waiting))
+                    self._terminal.say(f"Objects of this stage: {done} of {len(waiting)} ...")
+
+    def _saved(self, steps: Sequence[Step]) -> list[Step]:
+        """Save what the steps overwrite or delete. Returns those that may go on."""
+        unsaved = self._journal.save([write for each in steps if (write := _write_of(each))])
+        for step in (each for each in steps if each.place in unsaved):
+            is_loss = step.action is Action.DELETE or step.place.kind == "secrets"
+            if is_loss and not self._accept_loss:
+                self.fail(
+                    step.place,
+                    f"Its current contents cannot be saved: {self._journal.fault}. --accept-loss goes on, and loses them permanently.",
+                )
+            else:
+                self._terminal.say(yellow(f"Not saved: {step.place.words}: {self._journal.fault}."))
+        return [each for each in steps if each.place not in self.failed]
 
     def finish(self) -> None:
         """Put the objects under their owners, and their fields under their managers."""
+        self._journal.save(
+            [
+                (step._replace(live={}), CREATE, written)
+                for step, written in self._written
+                if step.changes
+                and (
+                    uid_of(written) != uid_of(step.live)
+                    or (step.action is Action.FINISH and _was_created(step))
+                )
+            ]
+        )
         if self._written:
             at_once(*(partial(self._hand_back, *each) for each in self._written))
 
@@ -88,8 +134,10 @@ class Restorer:
         self._terminal.say(red(f"Not back: {place.words}."), f" {why}")
 
     def remove(self, step: Step) -> None:
-        """Delete the live object, and have the history keep it. Raises KubectlError."""
-        self._update(step.place, step.live, _put_aside)
+        """Save the live object, and delete it. Raises KubectlError."""
+        step = step._replace(action=Action.DELETE, live=get(self._cluster, step.place.path))
+        if not self._saved([step]):
+            raise KubectlError(f"{step.place.words} is not deleted, since it cannot be saved.")
         self._delete(step)
 
     def _delete(self, step: Step) -> None:
@@ -97,11 +145,13 @@ class Restorer:
             "kind": "DeleteOptions",
             "apiVersion": "v1",
             "propagationPolicy": "Background",
-            "preconditions": {"uid": uid_of(step.live)},
+            "preconditions": {
+                member: text(step.live, "metadata", member) for member in ("uid", "resourceVersion")
+            },
         }
         self._cluster.raw("delete", step.place.path, options)
 
-    def _attempt(self, step: Step) -> None:
+    def _attempt(self, step: Step, attempts: int = _ATTEMPTS) -> None:
         try:
             if step.action is Action.DELETE:
                 self._delete(step)
@@ -111,31 +161,45 @@ class Restorer:
             self._written.append(
                 (
                     step,
-                    written
-                    if step.action is Action.CHANGE_BACK
-                    else self._with_status(step, written),
+                    written if not _was_created(step) else self._with_status(step, written),
                 )
             )
         except KubectlError as error:
-            if "(AlreadyExists)" in error.answer and items(
-                step.wanted, "metadata", "ownerReferences"
-            ):
-                self._terminal.say(f"{step.place.words}: its owner has made it again.")
-            else:
+            if error.conflict and attempts:
+                self._retry(step, attempts - 1)
+            elif error.not_permitted:
                 self.fail(
-                    step.place, error.answer.splitlines()[-1] if error.not_permitted else str(error)
+                    step.place,
+                    f"{error.answer.splitlines()[-1]}. A cluster administrator can run the same command.",
                 )
+            elif not (error.not_found and step.action is Action.DELETE):
+                self.fail(step.place, str(error))
+
+    def _retry(self, step: Step, attempts: int) -> None:
+        """Somebody else wrote first. Plan again, and write only if the step is still the same."""
+        live = get(self._cluster, step.place.path)
+        if not step.changes:
+            return
+        again = step_for(
+            step.changes, live, created=step.action is Action.DELETE, replace=self._replace
+        )
+        if step.action is Action.BRING_BACK:
+            self._uids[uid_of(step.wanted)] = uid_of(live)
+        if again.action is step.action or again.action is Action.REPLACE:
+            for each in self._saved([again]):
+                self._attempt(each, attempts)
+
+    def _put(self, step: Step) -> JsonObject:
+        """It fails with a conflict unless the object is still the version that was saved."""
+        answer: JsonObject = self._cluster.raw("replace", step.place.path + _AS_US, _result(step))
+        return answer
 
     def _write(self, step: Step) -> JsonObject:
         if step.action is Action.CHANGE_BACK:
-            return self._update(
-                step.place, step.live, lambda live: step_for(step.changes, live).wanted or live
-            )
+            return self._put(step)
         if step.action is Action.REPLACE:
             try:
-                return self._update(
-                    step.place, step.live, partial(_replaced, step, aside=self._replace)
-                )
+                return self._put(step)
             except KubectlError as error:
                 if " is invalid" not in error.answer or step.place.kind not in _MADE_ANEW:
                     raise
@@ -157,15 +221,6 @@ class Restorer:
         except KubectlError as error:
             if _TAKEN in error.answer:
                 return self._create_elsewhere(step.place, made)
-            if error.conflict and (step.place.kind, step.place.name) == (
-                "serviceaccounts",
-                "default",
-            ):
-                return self._update(
-                    step.place,
-                    get(self._cluster, step.place.path),
-                    partial(_replaced, step, aside=False),
-                )
             raise
 
     def _post(self, place: Place, document: JsonObject) -> JsonObject:
@@ -242,7 +297,9 @@ class Restorer:
 
         def managed(live: Json) -> Json:
             known = [*items(live, "metadata", "managedFields")]
-            if step.action is not Action.CHANGE_BACK:
+            earlier = [items(each.body, "managedFields") for each in step.changes]
+            known = handed_back(known, earlier, MANAGER)
+            if _was_created(step):
                 known += [
                     each
                     for each in items(step.wanted, "metadata", "managedFields")
@@ -266,14 +323,13 @@ class Restorer:
 
         try:
             if (
-                step.action is not Action.CHANGE_BACK
+                _was_created(step)
                 and self._owners(step)
                 and not items(written, "metadata", "ownerReferences")
             ):
                 written = self._update(step.place, written, owned)
             self._update(step.place, written, managed)
         except KubectlError as error:
-            self.failed.add(step.place)
             self._terminal.say(
                 yellow(f"Back, but not under its old owner or field managers: {step.place.words}."),
                 f" {error}",
@@ -301,12 +357,26 @@ class Restorer:
         raise KubectlError("Somebody changes it without pause.")
 
 
-def _put_aside(live: Json) -> Json:
-    live["metadata"].setdefault("labels", {})[LABEL_ASIDE] = "true"
-    return live
+def _was_created(step: Step) -> bool:
+    """Whether it restores a deleted object, rather than fields of the live one."""
+    return not uid_of(step.live) or uid_of(step.wanted) != uid_of(step.live)
 
 
-def _replaced(step: Step, live: Json, *, aside: bool) -> Json:
+def _result(step: Step) -> JsonObject:
+    if step.action is Action.REPLACE:
+        return _replaced(step, deepcopy(dict(step.live)))
+    return step.wanted
+
+
+def _write_of(step: Step) -> Write | None:
+    """None for a step that overwrites nothing."""
+    if step.action is Action.DELETE:
+        return step, DELETE, {}
+    is_update = step.action in (Action.CHANGE_BACK, Action.REPLACE)
+    return (step, UPDATE, _result(step)) if is_update else None
+
+
+def _replaced(step: Step, live: Json) -> Json:
     """The old contents in the live object."""
     made = manifest(step.place, step.wanted)
     for member in ("labels", "annotations"):
@@ -319,4 +389,4 @@ def _replaced(step: Step, live: Json, *, aside: bool) -> Json:
     made["metadata"] = live["metadata"]
     if step.place.kind == "services":  # nobody can change its address
         made["spec"] |= {member: live["spec"].get(member) for member in ("clusterIP", "clusterIPs")}
-    return _put_aside(made) if aside else made
+    return made

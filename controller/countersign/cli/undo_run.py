@@ -6,19 +6,22 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from countersign.cli.history_store import everything, get, look
+from countersign.cli.history_store import Store, everything, get, look
 from countersign.cli.kept_records import Record, ask, is_ending, present, revoke, until
 from countersign.cli.undo_claims import bring_claims, give, put_claims_aside, uses
+from countersign.cli.undo_journal import Journal
 from countersign.cli.undo_objects import Restorer
 from countersign.history.entry import Place
+from countersign.history.evidence import Change
+from countersign.history.helm import new_records, revision_of, with_release
 from countersign.history.kinds import CLAIMS
-from countersign.history.plan import WRITING, Action, Change, Step, plan
+from countersign.history.plan import WRITING, Action, Step, plan, step_for
 from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.resources.names import ANNOTATION_CREATED_BY, OWN_WORK, PERSON
 from countersign.reviewing.change_requests import in_one_unit
-from countersign.workstation.kubectl import Cluster
+from countersign.workstation.kubectl import Cluster, KubectlError
 from countersign.workstation.terminal import Terminal, yellow
 
 _AGAIN = "To find out what delays it, use kubectl describe. Then run the same line again."
@@ -32,6 +35,8 @@ class Wishes(NamedTuple):
     into_existing: bool = False
     replace: bool = False
     privileged: bool = False
+    accept_loss: bool = False
+    without: Sequence[str] = ()
 
 
 def agree(terminal: Terminal, question: str, option: str) -> None:
@@ -103,7 +108,10 @@ class Run:
         kept: Sequence[Record],
         wishes: Wishes,
         now: datetime,
+        store: Store,
     ) -> None:
+        self.journal = Journal(cluster, store)
+        self._has_history = bool(store.namespace)
         self._cluster = cluster
         self._terminal = terminal
         self._kept = kept
@@ -112,29 +120,79 @@ class Run:
 
     def plan(self, changes: Sequence[Change]) -> list[Step]:
         live = look(self._cluster, (each.entry.place for each in changes))
-        return plan(changes, live, created=self._wishes.created, replace=self._wishes.replace)
+        steps = plan(changes, live, created=self._wishes.created, replace=self._wishes.replace)
+        releases = {
+            (each.place.namespace, revision_of(each.place.name)[0]): each.place
+            for each in new_records(steps)
+        }
+        for (_, release), record in releases.items():
+            try:
+                found = list(
+                    everything(self._cluster, record.collection, f"owner=helm,name={release}")
+                )
+            except KubectlError as error:
+                if not error.forbidden:
+                    raise
+                found = []
+            steps = with_release(steps, record, found)
+        return steps
 
-    def carry_out(self, steps: Sequence[Step], signed: Sequence[Record]) -> bool:
-        """`signed`: the deletions that are undone whole. Returns whether all is back."""
+    def read_back(self, steps: Sequence[Step]) -> list[Step]:
+        """For each step, what would still be to do, by the objects as they are now."""
+        written = [each for each in steps if each.action in WRITING]
+        live = look(self._cluster, (each.place for each in written))
+
+        def again(step: Step) -> Step:
+            if (found := live[step.place]) is None:
+                return step.leave("you may not read it")
+            if step.action is Action.DELETE:
+                if found and uid_of(found) == uid_of(step.live) and not is_ending(found):
+                    return step.leave("it still exists")
+                return step._replace(action=Action.NOTHING, left="")
+            after = (
+                step_for(step.changes, found)
+                if step.changes
+                else step._replace(action=Action.NOTHING)
+            )
+            if after.action in WRITING and after.action is not Action.FINISH:
+                return after.leave("it is not as before")
+            return after
+
+        return [again(each) if each.action in WRITING else each for each in steps]
+
+    def carry_out(self, steps: Sequence[Step], signed: Sequence[Record]) -> set[Place]:
+        """`signed`: the deletions that are undone whole. Returns the objects that failed."""
         cluster, terminal = self._cluster, self._terminal
         steps = self._when_gone(steps)
-        restorer = Restorer(cluster, terminal, steps, replace=self._wishes.replace)
+        restorer = Restorer(
+            cluster,
+            terminal,
+            steps,
+            self.journal,
+            replace=self._wishes.replace,
+            accept_loss=self._wishes.accept_loss,
+        )
         namespaces = self._namespaces(restorer, steps, signed)
         for record in signed:
             give(cluster, record, namespaces)
-        touched = {
-            *namespaces.values(),
-            *(uid_of(each.live) for each in steps if each.action in WRITING),
-        }
+        written = {uid_of(each.live) for each in steps if each.action in WRITING}
+        touched = {*namespaces.values(), *written}
         revoke(
             cluster,
             terminal,
             [
                 each
                 for each in self._kept
-                if text(each.target, "uid") in touched and not each.name.startswith(OWN_WORK)
+                if text(each.target, "uid") in touched
+                and not each.name.startswith(OWN_WORK)
+                # An approval that this person got for a step of this undo is about to be used.
+                and not (
+                    text(each.target, "uid") in written
+                    and text(each.told, "requester") == self.journal.username
+                )
             ],
             self._now,
+            wait=self._has_history,
         )
         steps = [
             each
@@ -142,14 +200,32 @@ class Run:
             if each.place.kind != "namespaces" or each.action is not Action.BRING_BACK
         ]
         if any(each.place.kind == CLAIMS and each.action is Action.REPLACE for each in steps):
-            put_claims_aside(cluster, terminal, restorer, self._kept, steps)
+            users = put_claims_aside(cluster, terminal, restorer, self._kept, steps)
+            removed = {each.place for each in users} | {
+                place
+                for place, each in look(
+                    cluster,
+                    (
+                        each.place
+                        for each in steps
+                        if each.place.kind == CLAIMS and each.action is Action.REPLACE
+                    ),
+                ).items()
+                if not each or is_ending(each)
+            }
             steps = self._when_gone(
-                self.plan([change for each in steps for change in each.changes])
+                [
+                    each._replace(action=Action.BRING_BACK) if each.place in removed else each
+                    for each in steps
+                ]
             )
         claims = {
             each.place: each
             for each in steps
-            if each.place.kind == CLAIMS and each.wanted and each.action is not Action.CHANGE_BACK
+            if each.place.kind == CLAIMS
+            and each.wanted
+            and each.action not in (Action.CHANGE_BACK, Action.CANNOT)
+            and uid_of(each.live) != (uid_of(each.wanted) or None)
         }
         bring_claims(cluster, terminal, restorer, self._kept, list(claims.values()), namespaces)
         lacking = [place.called for place in restorer.failed]
@@ -168,12 +244,7 @@ class Run:
             [each for each in steps if each.action in WRITING and each.place not in restorer.failed]
         )
         restorer.finish()
-        if others := [each.place.words for each in steps if each.action is Action.DIFFERS]:
-            terminal.say(
-                yellow(f"Not changed, since they already exist: {', '.join(others)}."),
-                " --replace puts them aside.",
-            )
-        return not restorer.failed
+        return restorer.failed
 
     def _when_gone(self, steps: Sequence[Step]) -> list[Step]:
         """The steps, once the objects that are being deleted have given up their names."""

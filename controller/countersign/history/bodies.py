@@ -1,7 +1,7 @@
 """The body of an entry: what `undo` needs to revert a request, and to prove that it was stored."""
 
 from countersign.history.entry import CREATE, DELETE, Place
-from countersign.history.fields import _written, changed, digest, substance
+from countersign.history.fields import changed, digest, substance, written
 from countersign.kube.document import Json, JsonObject, items, mapping
 
 
@@ -27,8 +27,8 @@ def body_of(
         return None
     return {
         "fields": fields,
-        "before": digest(_written(old)),
-        "after": digest(_written(new)),
+        "before": digest(written(old)),
+        "after": digest(written(new)),
         "generation": [mapping(each, "metadata").get("generation", 0) for each in (old, new)],
         "managedFields": list(items(old, "metadata", "managedFields")),
     }

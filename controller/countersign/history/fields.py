@@ -42,7 +42,7 @@ def digest(value: object) -> str:
 def changed(old: JsonObject, new: JsonObject, *, secret: bool = False) -> list[Json]:
     """`secret`: leave the new values out."""
     found = []
-    for path, before, after in _differences((), _written(old), _written(new)):
+    for path, before, after in _differences((), written(old), written(new)):
         field: Json = {"path": list(path)} | ({} if before is _ABSENT else {"old": before})
         if after is not _ABSENT:
             field |= {"became": digest(after)} | (
@@ -52,7 +52,7 @@ def changed(old: JsonObject, new: JsonObject, *, secret: bool = False) -> list[J
     return found
 
 
-def _written(document: JsonObject) -> Json:
+def written(document: JsonObject) -> Json:
     """What clients write."""
     metadata = {
         key: value
@@ -125,12 +125,16 @@ def is_as_before(document: JsonObject, field: JsonObject) -> bool:
     return bool(_at(document, field["path"]) == field.get("old", _ABSENT))
 
 
-def take_back(document: Json, field: JsonObject) -> bool:
+def is_as_after(document: JsonObject, field: JsonObject) -> bool:
+    return digest(_at(document, field["path"])) == text(field, "became")
+
+
+def take_back(document: Json, field: JsonObject, *, force: bool = False) -> bool:
     """Give the field its old value, in place.
 
-    False if it no longer has the value that the update gave it.
+    False if it no longer has the value that the update gave it, unless `force`.
     """
-    if digest(_at(document, field["path"])) != text(field, "became"):
+    if not (force or is_as_after(document, field)):
         return False
     *above, last = field["path"]
     around = _at(document, above[:-1]) if above and above[-1] in _MAPS else None
@@ -139,7 +143,7 @@ def take_back(document: Json, field: JsonObject) -> bool:
         if "old" in field:
             parent[last] = deepcopy(field["old"])
         else:
-            del parent[last]
+            parent.pop(last, None)
         if isinstance(around, dict) and not parent:
             del around[above[-1]]
         return True

@@ -2,6 +2,7 @@
 back.
 """
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -11,6 +12,8 @@ from countersign.resources.names import GROUP
 
 CLAIMS: Final = "persistentvolumeclaims"
 DEFINITIONS: Final = "customresourcedefinitions.apiextensions.k8s.io"
+HOLD_MORE: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
+"""Deleting one of these deletes data that the history does not have."""
 
 UNSEEN_GROUPS: Final = frozenset(
     {GROUP, "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
@@ -76,6 +79,17 @@ RUN_ONCE: Final[Mapping[str, str]] = {
 
 def is_custom(group: str) -> bool:
     return "." in group and not group.endswith(".k8s.io")
+
+
+def starts_a_run(place: Place) -> bool:
+    """Whether creating the object would start a backup, a restore or another run."""
+    is_named_so = re.search(r"(restore|backup)(session|job|run|request)?s$", place.resource)
+    return (
+        place.kind in RUN_ONCE
+        or place.kind == "certificaterequests.cert-manager.io"
+        or place.group == "acme.cert-manager.io"
+        or (is_custom(place.group) and bool(is_named_so) and "schedul" not in place.resource)
+    )
 
 
 def is_sealed(place: Place) -> bool:

@@ -1,12 +1,15 @@
 """Turns an object as it was stored into one that can be created again."""
 
 from copy import deepcopy
+from datetime import datetime
 from typing import Final
 
 from countersign.history.entry import Place
+from countersign.history.evidence import Change
 from countersign.history.fields import is_our_mark
 from countersign.history.kinds import is_custom
 from countersign.kube.document import Json, JsonObject, items, mapping, strings, text
+from countersign.kube.times import render_time
 
 _SET_BY_CLUSTER: Final = (
     "kubernetes.io/metadata.name",
@@ -47,6 +50,23 @@ def manifest(place: Place, document: JsonObject) -> Json:
             made["spec"].pop("selector", None)
             made["spec"]["template"]["metadata"] = _marks(made["spec"]["template"])
     return made
+
+
+def without_conditions_since(change: Change, since: datetime) -> Change:
+    """Drop what a controller concluded from the deletion itself.
+
+    With `Issuing` restored, cert-manager would replace the key that has just come back.
+    """
+    if not items(change.body, "object", "status", "conditions"):
+        return change
+    body = deepcopy(dict(change.body))
+    status = body["object"]["status"]
+    status["conditions"] = [
+        each
+        for each in status["conditions"]
+        if text(each, "lastTransitionTime") < render_time(since)
+    ]
+    return change._replace(body=body)
 
 
 def _marks(document: JsonObject) -> Json:

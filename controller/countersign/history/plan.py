@@ -1,7 +1,6 @@
 """What it takes to undo some changes, given the objects as they are now.
 
-The API server asks before it stores, and may ask twice. So a change counts only as far as the
-objects show that it was made.
+history/evidence.py decides which changes count.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -9,7 +8,8 @@ from copy import deepcopy
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from countersign.history.entry import CREATE, DELETE, UPDATE, Entry, Place
+from countersign.history.entry import CREATE, DELETE, UPDATE, Place
+from countersign.history.evidence import Change, stored
 from countersign.history.fields import (
     APPLIED,
     changed,
@@ -19,33 +19,26 @@ from countersign.history.fields import (
     substance,
     take_back,
 )
-from countersign.history.kinds import CLAIMS, DEFINITIONS, RUN_ONCE
+from countersign.history.kinds import CLAIMS, DEFINITIONS, HOLD_MORE, starts_a_run
 from countersign.history.manifests import manifest
 from countersign.kube.document import Json, JsonObject, items, mapping, text, uid_of
 from countersign.kube.words import listed
 
 MANAGER: Final = "countersign-undo"
 """The field manager of `undo`, until it has handed the fields back."""
-_HOLD_MORE: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
+_BOOKKEEPING: Final = (APPLIED, "deployment.kubernetes.io/revision")
 _ASSIGNED: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
 _UNREADABLE: Final = "you may not read it"
 _NAMED: Final = 5
 
 
-class Change(NamedTuple):
-    """`body`: empty if the entry is `lost`."""
-
-    entry: Entry
-    body: JsonObject
-
-
 class Action(StrEnum):
-    BRING_BACK = "bring back"
-    CHANGE_BACK = "change back"
+    BRING_BACK = "restore"
+    CHANGE_BACK = "revert"
     REPLACE = "replace"
     FINISH = "finish"  # an interrupted undo has created it
     DELETE = "delete"
-    STAYS = "stays"  # on purpose
+    STAYS = "leave"
     DIFFERS = "differs"  # somebody else's object has the name
     CANNOT = "cannot"
     NOTHING = "nothing"
@@ -63,7 +56,9 @@ WRITING: Final = (
 class Step(NamedTuple):
     """`wanted`: the object as it was stored before the changes.
 
-    `live`: as it is now. Each is empty if there is none.
+    `live`: as it is now. Each is empty if there is none. `changes`: the stored, selected ones.
+    `left`: why the object will not be as before, or "". `open_fields`: others changed them since.
+    `is_touched`: the object is new, and somebody else has changed it.
     """
 
     action: Action
@@ -72,6 +67,39 @@ class Step(NamedTuple):
     wanted: JsonObject
     live: JsonObject
     note: str = ""
+    left: str = ""
+    open_fields: Sequence[str] = ()
+    is_touched: bool = False
+
+    def leave(self, why: str) -> "Step":
+        return self._replace(action=Action.CANNOT, note=why, left=why)
+
+    def finished(self) -> dict[str, list[str]]:
+        """The changes that need no further undo, each with its fields that are still open."""
+        if self.action is not Action.NOTHING and not (
+            self.action is Action.STAYS and self.open_fields
+        ):
+            return {}
+        found = {
+            each.entry.name: [
+                name for name in map(in_words, _open(each)) if name in self.open_fields
+            ]
+            for each in self.changes
+        }
+        return {
+            each.entry.name: found[each.entry.name]
+            for each in self.changes
+            if each.entry.uid
+            and not (each.undone and found[each.entry.name] == list(each.open_fields))
+        }
+
+
+def _open(change: Change) -> list[JsonObject]:
+    return [
+        each
+        for each in items(change.body, "fields")
+        if not change.undone or in_words(each) in change.open_fields
+    ]
 
 
 def by_object(changes: Iterable[Change]) -> list[list[Change]]:
@@ -80,36 +108,6 @@ def by_object(changes: Iterable[Change]) -> list[list[Change]]:
     for change in sorted(changes, key=lambda each: each.entry.at):
         found.setdefault(change.entry.place.words, []).append(change)
     return list(found.values())
-
-
-def stored(changes: Sequence[Change], live: JsonObject) -> list[Change]:
-    """Those changes of one name that were made.
-
-    Of several requests about one version of an object, only the last can have passed.
-    """
-    found = []
-    uids, deleted = {uid_of(live)}, set[str]()
-    versions = {text(live, "metadata", "resourceVersion")}
-    for change in reversed(changes):
-        entry = change.entry
-        if entry.operation == CREATE:
-            was_made = entry.uid in uids
-        elif entry.operation == DELETE:
-            stands = (
-                bool(entry.uid)
-                and entry.uid == uid_of(live)
-                and not text(live, "metadata", "deletionTimestamp")
-            )
-            was_made = not stands and entry.uid not in deleted
-            deleted.add(entry.uid)
-        else:
-            was_made = entry.based_on not in versions
-        if entry.operation != CREATE:
-            uids.add(entry.uid)
-            versions.add(entry.based_on)
-        if was_made:
-            found.append(change)
-    return found[::-1]
 
 
 class _Rewind:
@@ -126,6 +124,7 @@ class _Rewind:
         self.lost = ""
         self._oldest: dict[str, JsonObject] = {}
         self._failed: set[str] = set()
+        self.above: Json = {}  # the live object, rewound to its creation
 
     def back(self, change: Change) -> int:
         """Returns how many fields it took back."""
@@ -141,14 +140,18 @@ class _Rewind:
                 self._failed.clear()
         elif entry.operation == UPDATE:
             self.lost = self.lost or entry.lost
-            for field in items(change.body, "fields") if self.state else ():
-                self._oldest[in_words(field)] = field
-                if take_back(self.state, field):
+            for field in _open(change) if self.state else ():
+                name = in_words(field)
+                self._oldest[name] = field
+                # Once somebody else has written a field, older changes of it no longer apply.
+                if name not in self._failed and take_back(self.state, field):
                     taken += 1
-                else:
-                    self._failed.add(in_words(field))
+                elif change.proven or not is_as_before(self.state, field):
+                    self._failed.add(name)
         # Or else somebody else made it again in between, and theirs is newer.
         elif not (self.was_deleted and self.state):
+            self.above = self.above if self.was_deleted else self.state
+            self._failed.clear()
             self.state, self.lost, self.was_deleted = (
                 deepcopy(dict(mapping(change.body, "object"))),
                 entry.lost,
@@ -156,55 +159,73 @@ class _Rewind:
             )
         return taken
 
-    def left(self) -> str:
-        """Names the fields that somebody has changed since."""
-        fields = sorted(
+    def open_fields(self) -> list[str]:
+        """The fields that somebody has changed since."""
+        return sorted(
             name
             for name in self._failed
-            if not is_as_before(self.state, self._oldest[name]) and not name.endswith(APPLIED)
+            if not is_as_before(self.state, self._oldest[name]) and not name.endswith(_BOOKKEEPING)
         )
-        return f"changed since, and left: {listed(fields, _NAMED)}" if fields else ""
 
 
 def step_for(
     changes: Sequence[Change], live: JsonObject, *, created: bool = False, replace: bool = False
 ) -> Step:
-    """`changes`: of one name, the oldest first.
+    """`changes`: the stored ones of one name, the oldest first.
 
     `created`: also delete what they made. `replace`: also what somebody else has made in its place.
     """
-    place, made, rewind = changes[-1].entry.place, stored(changes, live), _Rewind(live)
+    place, rewind = changes[-1].entry.place, _Rewind(live)
+    made = [each for each in changes if not each.is_finished]
     for change in reversed(made):
         rewind.back(change)
+    fields, wanted = rewind.open_fields(), rewind.state
+    left = f"changed since, and left: {listed(fields, _NAMED)}" if fields else ""
+    action, note = Action.NOTHING, ""
     if rewind.was_deleted:
         action, note = _after_deletion(place, rewind, live, replace=replace)
+        if action is Action.DIFFERS:
+            left = f"another object has its name, and differs in {note}. --replace saves and replaces it"
+        if action is not Action.REPLACE and live and rewind.above not in ({}, live):
+            wanted = rewind.above
+            action, note = _after_updates(place, wanted, live)
     elif rewind.is_new:
         action, note = _after_creation(place, rewind, created=created)
+        left, fields = note if created and action is Action.STAYS else "", []
     elif not live:
-        is_gone = bool(made) and made[0].entry.operation == UPDATE
-        action, note = (
-            (Action.STAYS, "somebody has deleted it since") if is_gone else (Action.NOTHING, "")
-        )
-    else:
-        fields = _differences(rewind.state, live)
-        action = (
-            Action.CHANGE_BACK
-            if fields
-            else Action.CANNOT
-            if rewind.lost
-            else Action.STAYS
-            if rewind.left()
-            else Action.NOTHING
-        )
-        note = "; ".join(filter(None, (fields, rewind.left(), rewind.lost)))
-        if not rewind.state:  # made and deleted, and the live object is somebody else's
-            action, note = Action.NOTHING, ""
-        elif _may_delete(rewind.state, live):
-            action, note = (
-                Action.CANNOT,
-                f"Kubernetes could delete data after that, so change it back by hand: {fields}",
-            )
-    return Step(action, place, changes, rewind.state, live, note)
+        if made and made[0].entry.operation == UPDATE and made[-1].entry.operation != DELETE:
+            left = "somebody has deleted it since"
+    elif wanted:  # otherwise it was created and deleted, and the live object is somebody else's
+        action, note = _after_updates(place, wanted, live)
+        left = "; ".join(filter(None, (left, rewind.lost)))
+        if rewind.lost and action is Action.NOTHING:
+            action = Action.CANNOT
+    if action is Action.CANNOT:
+        left = note or left
+    elif action is Action.NOTHING and any(
+        text(each, "manager") == MANAGER for each in items(live, "metadata", "managedFields")
+    ):
+        action = Action.FINISH
+    elif action is Action.NOTHING and left:
+        action = Action.STAYS
+    note = left if note in left else "; ".join(filter(None, (note, left)))
+    return Step(action, place, made, wanted, live, note, left, fields, not rewind.is_untouched)
+
+
+def _after_updates(place: Place, wanted: JsonObject, live: JsonObject) -> tuple[Action, str]:
+    paths = [each["path"] for each in changed(wanted, live, secret=True)]
+    if all(path[-1] in (*_BOOKKEEPING, "kubectl.kubernetes.io/restartedAt") for path in paths):
+        return Action.NOTHING, ""  # reverting a restart would restart it again
+    fields = _differences(wanted, live)
+    if _may_delete(wanted, live):
+        return Action.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
+    if live.get("immutable") is True and any(path[0] != "metadata" for path in paths):
+        return Action.CANNOT, "it is immutable"
+    if place.kind == CLAIMS and any(path[-1] == "storage" for path in paths):
+        return Action.CANNOT, "a volume cannot shrink"
+    if text(live, "spec", "type") == "LoadBalancer" != text(wanted, "spec", "type"):
+        fields += "; it gives up the address of its load balancer"
+    return Action.CHANGE_BACK, fields
 
 
 def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
@@ -228,8 +249,8 @@ def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
 
 
 def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Action, str]:
-    if place.kind in _HOLD_MORE:
-        return Action.STAYS, "it is new, and may hold others' data: delete it with kubectl"
+    if place.kind in HOLD_MORE:
+        return Action.STAYS, "it is new, and may hold others' data"
     if not created:
         return Action.STAYS, "it is new: --created deletes it"
     return (
@@ -242,7 +263,7 @@ def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Ac
 def _after_deletion(
     place: Place, rewind: _Rewind, live: JsonObject, *, replace: bool
 ) -> tuple[Action, str]:
-    if place.kind in RUN_ONCE:
+    if starts_a_run(place):
         return (
             (Action.NOTHING, "")
             if live
@@ -255,23 +276,33 @@ def _after_deletion(
             "jobs.batch": "suspended",
             DEFINITIONS: "without its objects",
         }.get(place.kind, rewind.lost)
-    fields = _differences(*(_comparable(place, each) for each in (rewind.state, live)))
-    if not fields or place.kind == "namespaces":
-        is_half_made = any(
-            text(each, "manager") == MANAGER for each in items(live, "metadata", "managedFields")
+    old, new = (_comparable(place, each) for each in (rewind.state, live))
+    for member in ("labels", "annotations"):  # controllers add their own
+        for key in {*mapping(new, "metadata", member)} - {*mapping(old, "metadata", member)}:
+            del new["metadata"][member][key]
+    fields = _differences(old, new)
+    # An owner derives these anew, but it cannot derive a password or a volume.
+    is_derived = (
+        place.kind not in ("secrets", CLAIMS)
+        and not rewind.is_new
+        and all(
+            any(owner.get("controller") for owner in items(each, "metadata", "ownerReferences"))
+            for each in (rewind.state, live)
         )
-        return Action.FINISH if is_half_made else Action.NOTHING, ""
+    )
+    is_unbound = place.kind == CLAIMS and not text(old, "spec", "volumeName")
+    if not fields or place.kind == "namespaces" or is_unbound or (is_derived and not replace):
+        return Action.NOTHING, ""
     # Kubernetes makes this account again at once, without what people had put into it.
     is_bare = (place.kind, place.name) == ("serviceaccounts", "default") and not (
         substance(live) or mapping(live, "metadata", "annotations")
     )
-    is_agents = rewind.is_untouched and place.kind not in (*_HOLD_MORE, "jobs.batch")
-    # No webhook may hold up writes there (docs/clusters.md).
-    is_kept_aside = replace and place.namespace not in ("", "kube-system")
+    is_agents = rewind.is_untouched and place.kind not in (*HOLD_MORE, "jobs.batch")
+    is_kept_aside = replace and bool(place.namespace)
     return Action.REPLACE if is_kept_aside or is_bare or is_agents else Action.DIFFERS, fields
 
 
-def _comparable(place: Place, document: JsonObject) -> JsonObject:
+def _comparable(place: Place, document: JsonObject) -> Json:
     """Without what differs anyway in an object that is made again."""
     if place.kind == CLAIMS:
         return {"spec": {"volumeName": text(document, "spec", "volumeName")}}
@@ -307,33 +338,39 @@ def plan(
     steps = []
     for some in sorted(by_object(changes), key=lambda each: each[-1].entry.at, reverse=True):
         place = some[-1].entry.place
-        if (found := live[place]) is not None:
-            steps.append(step_for(some, found, created=created, replace=replace))
-        else:
-            is_new = some[0].entry.operation == CREATE and not created
-            steps.append(
-                Step(Action.STAYS if is_new else Action.CANNOT, place, some, {}, {}, _UNREADABLE)
-            )
+        found = live[place]
+        made = [each for each in (some if found is None else stored(some, found)) if each.selected]
+        if made and found is not None:
+            steps.append(step_for(made, found, created=created, replace=replace))
+        elif made := [each for each in made if not each.is_finished]:
+            step = Step(Action.STAYS, place, made, {}, {}, _UNREADABLE)
+            is_new = made[0].entry.operation == CREATE and not created
+            steps.append(step if is_new else step.leave(_UNREADABLE))
     return steps
 
 
-def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
+def verdicts(step: Step, changes: Sequence[Change]) -> Iterator[tuple[Change, str]]:
     """Each change of a step that was made, and whether people can undo it, together with the later
     ones.
     """
     if step.note == _UNREADABLE:
-        yield from ((each, f"no: {_UNREADABLE}") for each in step.changes)
+        yield from ((each, f"no: {_UNREADABLE}") for each in changes)
         return
     rewind = _Rewind(step.live)
-    for change in reversed(stored(step.changes, step.live)):
+    for change in reversed(stored(changes, step.live)):
+        if not change.selected:
+            continue
+        if change.is_finished:
+            yield change, "is back"
+            continue
         entry, taken = change.entry, rewind.back(change)
         if entry.operation == CREATE:
             yield (
                 change,
                 "gone"
                 if entry.uid != uid_of(step.live)
-                else "with kubectl"
-                if entry.place.kind in _HOLD_MORE
+                else "no: it may hold data"
+                if entry.place.kind in HOLD_MORE
                 else "with --created",
             )
         elif entry.lost:
@@ -348,8 +385,11 @@ def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
                     Action.STAYS: "no: it would run again",
                 }.get(action, "yes"),
             )
-        elif taken and _may_delete(rewind.state, step.live):
-            yield change, "by hand"
+        elif (
+            taken
+            and (found := _after_updates(step.place, rewind.state, step.live))[0] is Action.CANNOT
+        ):
+            yield change, f"no: {found[1]}"
         elif taken:
             yield change, "yes" if taken == len(change.body["fields"]) else "in part"
         else:
@@ -357,7 +397,7 @@ def verdicts(step: Step) -> Iterator[tuple[Change, str]]:
                 change,
                 "gone"
                 if not rewind.state
-                else "is back"
+                else ("is back" if change.proven else "is back, or was never stored")
                 if step.action is Action.NOTHING
                 else "no: changed since",
             )
