@@ -151,7 +151,7 @@ def test_what_exists_is_left_as_it_is(cluster):
         in cluster.shown
     )
     assert "--replace exchanges them" in cluster.shown
-    assert "Not changed, since they already exist: deployments.apps payments/api" in cluster.shown
+    assert "Left: deployments.apps payments/api: another object has its name" in cluster.shown
 
 
 @pytest.mark.parametrize("is_waiting", [False, True])
@@ -267,7 +267,7 @@ def test_what_could_not_be_created_is_told_with_its_reason(cluster):
     )
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
     assert "Not back: deployments.apps payments/api. The image is not signed." in cluster.shown
-    assert "Mend the causes, then run the same line again." in cluster.shown
+    assert "3 restored, 0 already as before, 0 only named, 1 left" in cluster.shown
     assert cluster.bound() == OLD
 
 

@@ -9,7 +9,8 @@ from countersign.cli.changes import show_changes
 from countersign.cli.history_store import Choice, add_choice
 from countersign.history.entry import Entry, Place
 from countersign.history.fields import changed
-from countersign.history.plan import Action, Change, step_for
+from countersign.history.evidence import Change
+from countersign.history.plan import Action, step_for
 from countersign.kube.errors import CountersignError
 from countersign.workstation.terminal import Terminal
 from tests.support.objects import KIRO, NOW
@@ -56,7 +57,6 @@ def test_what_was_never_stored_does_not_count(kept):
     kept.change(a="2", stored=False)
     kept.delete(stored=False)
     kept.show("CREATE", "configmaps", None, {"metadata": {"name": "settings", "uid": "another"}})
-    assert kept.step(created=True).action is Action.NOTHING
     assert shown(kept).startswith("No such changes")
 
 

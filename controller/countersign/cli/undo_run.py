@@ -139,8 +139,9 @@ class Run:
 
     def read_back(self, steps: Sequence[Step]) -> list[Step]:
         """For each step, what would still be to do, by the objects as they are now."""
-        written = [each for each in steps if each.action in WRITING]
-        live = look(self._cluster, (each.place for each in written))
+        # A PVC that differed may have got its old volume.
+        written = {each.place for each in steps if each.action in (*WRITING, Action.DIFFERS)}
+        live = look(self._cluster, written)
 
         def again(step: Step) -> Step:
             if (found := live[step.place]) is None:
@@ -158,7 +159,7 @@ class Run:
                 return after.leave("it is not as before")
             return after
 
-        return [again(each) if each.action in WRITING else each for each in steps]
+        return [again(each) if each.place in written else each for each in steps]
 
     def carry_out(self, steps: Sequence[Step], signed: Sequence[Record]) -> set[Place]:
         """`signed`: the deletions that are undone whole. Returns the objects that failed."""
