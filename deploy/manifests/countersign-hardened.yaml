@@ -1268,6 +1268,8 @@ spec:
           value: "/etc/kubernetes/countersign"
         - name: COUNTERSIGN_POLICY_JAIL
           value: "true"
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
+          value: "false"
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD
@@ -1437,6 +1439,8 @@ spec:
           value: "/etc/kubernetes/countersign"
         - name: COUNTERSIGN_POLICY_JAIL
           value: "true"
+        - name: COUNTERSIGN_SPLIT_WEBHOOKS
+          value: "false"
         - name: COUNTERSIGN_LOCKDOWN_AFTER_TAMPERING
           value: "false"
         - name: COUNTERSIGN_GLASS_AHEAD

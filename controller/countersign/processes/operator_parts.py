@@ -29,7 +29,6 @@ from countersign.decision.snapshot import Snapshot
 from countersign.escalation.authorizer.files import ConfigMapFiles
 from countersign.escalation.posture.ask_authorizers import ApiAccess
 from countersign.escalation.posture.assess import PostureTerms
-from countersign.escalation.posture.rbac_objects import COLLECTIONS as RBAC
 from countersign.escalation.posture.rbac_objects import path_of as rbac_path
 from countersign.escalation.posture.report import Postures, Told
 from countersign.escalation.posture.rights_book import RightsBook
@@ -225,7 +224,11 @@ def _change_requests(base: _Base, guards: CompiledGuards) -> tuple[Reconciler, .
         enabled=settings.history,
     )
     losses = LossReporter(
-        base.clock, base.statuses, objects, entries=room.entries, failed_at=lambda: health.failed_at
+        base.clock,
+        base.statuses,
+        objects,
+        entries=room.entries_in,
+        failed_at=lambda: health.failed_at,
     )
     history = History(
         settings.history, settings.history_secrets, shown.follows, room.erase, health.fault
@@ -298,6 +301,7 @@ def _guards(
         owners=settings.namespace_owners,
         profile=settings.profile,
         jail=settings.policy_jail,
+        split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
         observed=lambda: owners.observed,
         strength=strengths.now,
@@ -347,10 +351,10 @@ def _escalation(base: _Base) -> tuple[Strengths, Postures]:
         base.clock,
         terms,
     )
-    for path in (path_of("agentidentities"), *map(rbac_path, RBAC)):
-        base.watches.follow(path, lambda *_: postures.wake())
-        base.watches.follow(path, lambda *_: base.urgent.set())
-    return Strengths(rights, settings.namespace), postures
+    base.watches.follow(path_of("agentidentities"), lambda *_: postures.wake())
+    # The chart's ClusterRole owns the admission policies.
+    base.watches.follow(rbac_path("clusterroles"), lambda *_: base.urgent.set())
+    return Strengths(rights, settings.namespace, base.urgent.set), postures
 
 
 def _authorizer_files(base: _Base) -> ConfigMapFiles:
