@@ -256,7 +256,7 @@ def test_who_may_not_read_workloads_hears_what_they_could_not_create(cluster):
     cluster.keep()
     cluster.unreadable.add("deployments")
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert "Not back: deployments.apps payments/api. You may not read it." in cluster.shown
+    assert "Not back: deployments.apps payments/api. You may not read it, but" in cluster.shown
     assert cluster.bound() == OLD
 
 

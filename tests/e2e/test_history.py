@@ -89,7 +89,7 @@ def test_one_undo_takes_back_what_an_eager_agent_did(cluster, alice, tmp_path, r
     said = ok(alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} --yes")
     print(said)
     assert shop.state(cluster, name, shop.objects()) == before, said
-    assert "There is nothing" in ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes")
+    assert "0 restored" in ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes")
 
 
 def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):

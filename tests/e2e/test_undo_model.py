@@ -44,7 +44,7 @@ class Round:
         self.namespace = cluster.namespace("model")
         self.maps = path("configmaps", namespace=self.namespace)
         self.web = path("deployments", "web", namespace=self.namespace)
-        self.flags = [f"--kubeconfig={cluster.paths.kubeconfig_of('alice')}"]
+        self.flags = [f"--kubeconfig={cluster.paths.user('alice')}"]
         self.values, self.written = count(1), []
         self.start = cluster.api.get(self.maps)["metadata"]["resourceVersion"]
         for name in NAMES:

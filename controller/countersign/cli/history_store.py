@@ -145,6 +145,7 @@ class Store:
         self._cluster = cluster
         # Agents cannot write this binding, but they could create a namespace with any name.
         binding = get(cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}")
+        self.is_installed = bool(binding)
         self.namespace = (
             store_of(text(items(binding, "subjects")[0], "namespace")) if binding else ""
         )
@@ -153,6 +154,16 @@ class Store:
         self._bodies: dict[str, str] = {}
         self._metadata: dict[str, JsonObject] = {}
         self._listed: list[Entry] = []
+
+    def open_after_rollback(self, own_namespace: str) -> None:
+        """Read the history that an older chart has left behind. A record proves that it existed."""
+        self.namespace = store_of(own_namespace)
+        self.root = f"/api/v1/namespaces/{self.namespace}"
+
+    @property
+    def listed(self) -> Sequence[Entry]:
+        """All entries of the last list, also those that were not chosen."""
+        return self._listed
 
     def label(self, entry: Entry, key: str) -> str:
         return text(self._metadata.get(entry.name), "labels", key)
@@ -170,7 +181,8 @@ class Store:
         marks = everything(self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true")
         for mark in marks if entries else ():
             for name, left in mapping(unpack(text(mark, "binaryData", BODY)), "undone").items():
-                undone[name] = [each for each in left if each in undone.get(name, left)]
+                earlier = undone.setdefault(name, left)
+                undone[name] = [each for each in left if each in earlier]
         return [
             each._replace(
                 selected=each.entry.name in names,
@@ -252,7 +264,9 @@ class Store:
         except KubectlError as error:
             if not error.forbidden:
                 raise
-            why = f"you may not read the Secrets in {self.namespace}"
+            why = (
+                f"you may not read the Secrets in {self.namespace}, but a cluster administrator can"
+            )
         bodies = ((each, unpack(self._bodies[each.name])) for each in entries)
         return [
             Change(each, body) if body else Change(each._replace(lost=each.lost or why), {})

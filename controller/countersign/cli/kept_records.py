@@ -32,7 +32,7 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.resources.kept import INVENTORY
+from countersign.resources.kept import INVENTORY, LOST
 from countersign.resources.names import (
     ANNOTATION_REVOKED,
     ANNOTATION_UNDO,
@@ -76,6 +76,8 @@ class Record(NamedTuple):
     """The manifests."""
     inventory: str = ""
     """See history/inventory.py."""
+    lost: Sequence[str] = ()
+    """The operator's sentences about what the history did not record."""
 
     @property
     def target(self) -> JsonObject:
@@ -215,6 +217,7 @@ def records(cluster: Cluster) -> list[Record]:
                 parse(text(each, "data", "record")),
                 text(each, "binaryData", "objects.json.gz"),
                 text(each, "data", INVENTORY),
+                parse(text(each, "data", LOST) or "[]"),
             )
             for each in found
         ),

@@ -9,13 +9,10 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.history_store import (
-    LABEL_OWN,
-    LABEL_RUN,
     Choice,
     Store,
     add_choice,
     is_called,
-    look,
 )
 from countersign.cli.kept_records import (
     Record,
@@ -33,18 +30,18 @@ from countersign.cli.kept_records import (
 )
 from countersign.cli.store_health import store_fault
 from countersign.cli.undo_claims import needed_first
+from countersign.cli.undo_report import not_copied, report
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
-from countersign.history.entry import DELETE, Entry, Place
-from countersign.history.evidence import Change, stored
-from countersign.history.inventory import is_vouched, missing, parse_inventory
+from countersign.cli.undo_selection import selected_changes, unrecorded, with_helm_upgrades
+from countersign.history.entry import DELETE
+from countersign.history.inventory import is_vouched, parse_inventory
 from countersign.history.kinds import CLAIMS
 from countersign.history.manifests import grants, without_conditions_since
-from countersign.history.plan import WRITING, Action, Step, by_object
+from countersign.history.plan import WRITING, Action, Step
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import items, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.kube.words import listed
 from countersign.resources.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_REVOKED,
@@ -54,7 +51,7 @@ from countersign.reviewing.change_requests import in_one_unit
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster, at_once
 from countersign.workstation.program_name import program
-from countersign.workstation.terminal import Part, Terminal, bold, green, red, yellow
+from countersign.workstation.terminal import Part, Terminal, bold, red, yellow
 
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    take back what this agent deleted and changed
@@ -160,6 +157,8 @@ def undo(
         if is_one
         else None
     )
+    if record and record.signed and not store.namespace:
+        store.open_after_rollback(record.own_namespace)
     if record and ANNOTATION_DISCARD in record.annotations:
         raise CountersignError(
             f"Somebody has discarded the kept data of {record.words}, which is being deleted now."
@@ -168,7 +167,7 @@ def undo(
     chosen = (
         []
         if record
-        else _chosen(
+        else selected_changes(
             cluster, store, choice._replace(names=[called.get(name, name) for name in choice.names])
         )
     )
@@ -207,7 +206,8 @@ def undo(
         return 0
     run, volumes = Run(cluster, terminal, kept, wishes, now, store), volumes_of(cluster, kept)
     steps = run.plan(changes)
-    steps += _unrecorded(cluster, signed, changes)
+    steps = with_helm_upgrades(store, steps, changes, run.plan) if not record else steps
+    steps += unrecorded(cluster, signed, changes)
     steps += run.plan(needed_first(kept, volumes, steps))
     for name in wishes.without:
         if not any(is_called(name, each.place) for each in steps):
@@ -230,107 +230,13 @@ def undo(
     )
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say("There is nothing that this command can take back.")
-        return _report(terminal, run, steps, steps, set(), None)
+        return report(terminal, run, steps, steps, set(), None)
     if not wishes.yes:
         agree(terminal, "Bring it back?" if record else "Take it back?", "--yes")
     if not wishes.privileged:
         _ask_about_power(cluster, terminal, steps, signed)
     failed = run.carry_out(steps, signed)  # 4
-    return _report(terminal, run, steps, run.read_back(steps), failed, record)
-
-
-def _report(
-    terminal: Terminal,
-    run: Run,
-    steps: Sequence[Step],
-    after: Sequence[Step],
-    failed: set[Place],
-    record: Record | None,
-) -> int:
-    """Mark what was read back as undone, and count it. Returns the exit status."""
-    if not run.journal.finish([each for each in after if each.place not in failed]):
-        terminal.say(yellow(f"The changes are not marked as undone: {run.journal.fault}."))
-    left = {each.place: each.left for each in after if each.left}
-    for place, why in left.items():
-        if place not in failed:
-            terminal.say(yellow(f"Left: {place.words}:"), f" {why}.")
-    left = dict.fromkeys(failed, "see above") | left
-    rest = [each.action for each in steps if each.place not in left]
-    if run.journal.has_saved:
-        terminal.say(f"To reverse this undo: {program()} undo {run.journal.name} --created")
-    if record and not left:
-        terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is back."))
-    if record and _not_copied(record):
-        terminal.say(
-            "Now create the objects again that were not kept (see above). Pods wait for their Secrets."
-        )
-    reasons = (
-        listed([f"{place.words}: {why.partition('. ')[0]}" for place, why in left.items()], 3)
-        if left
-        else ""
-    )
-    terminal.say(
-        (yellow if left else green)(
-            f"{sum(each in WRITING for each in rest)} restored, {rest.count(Action.NOTHING)} already as before, "
-            f"{rest.count(Action.STAYS)} only named, {len(left)} left{f' ({reasons})' if left else ''}."
-        )
-    )
-    return int(bool(left))
-
-
-def _unrecorded(
-    cluster: Cluster, signed: Sequence[Record], changes: Sequence[Change]
-) -> list[Step]:
-    """What approved deletions contained, and is gone without an entry."""
-    known = {each.entry.place for each in changes if each.selected}
-    seen = [each for record in signed for each in parse_inventory(record.inventory)]
-    places = {each.place for each in missing(seen, (each.entry for each in changes))} - known
-    return [
-        Step(Action.CANNOT, place, (), {}, {}).leave("the history has no entry of its deletion")
-        for place, found in look(cluster, places).items()
-        if not found
-    ]
-
-
-def _chosen(cluster: Cluster, store: Store, choice: Choice) -> list[Change]:
-    """The name of an object alone means its latest stored change."""
-
-    def is_meant(entry: Entry) -> bool:
-        if run := store.label(entry, LABEL_RUN):  # or the same command would undo its own work
-            is_named = not {run, entry.name, entry.name.removeprefix("change-")}.isdisjoint(
-                choice.names
-            )
-            return is_named or bool(choice.by and not store.label(entry, LABEL_OWN))
-        # People's changes only if they are named.
-        return bool(choice.names or (entry.by and (choice.by or entry.agents)))
-
-    changes = store.timeline(list(filter(is_meant, store.chosen(choice))))
-    selected = [each.entry for each in changes if each.selected]
-    for name in choice.names:
-        if len({each.place.namespace for each in selected if is_called(name, each.place)}) > 1:
-            raise CountersignError(
-                f"{name!a} has changes in several namespaces. Choose one with -n."
-            )
-    if not choice.names or choice.by or choice.since:
-        return changes
-    live = look(cluster, (each.entry.place for each in changes))
-    latest = {
-        (name, each.entry.place.words): each.entry.name
-        for some in by_object(changes)
-        for each in stored(some, live[some[-1].entry.place] or {})
-        for name in choice.names
-        if each.selected and choice.calls(name, each.entry)
-    }.values()
-    return [
-        each._replace(
-            selected=each.entry.name in latest or store.label(each.entry, LABEL_RUN) in choice.names
-        )
-        for each in changes
-    ]
-
-
-def _not_copied(record: Record) -> Sequence[str]:
-    return () if record.signed else items(record.told, "notCopied")
+    return report(terminal, run, steps, run.read_back(steps), failed, record)
 
 
 def _facts(
@@ -363,7 +269,7 @@ def _facts(
             *([counted] if counted else []),
         ],
     )
-    yield "Not kept", [red(each) for each in _not_copied(record)]
+    yield "Not kept", [red(each) for each in not_copied(record)]
     yield "Kept until", [text(record.told, "until")]
 
 

@@ -1,6 +1,5 @@
 """Records in the history what `undo` is about to overwrite, and which changes it has finished."""
 
-import base64
 import secrets
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
@@ -9,16 +8,15 @@ from typing import Final
 
 from countersign.cli.history_store import LABEL_FINISHED, LABEL_OWN, LABEL_RUN, Store, everything
 from countersign.history.bodies import body_of
-from countersign.history.entry import BODY, HEAD, MOST_BYTES, UPDATE, Entry, Place, pack
+from countersign.history.entry import MOST_BYTES, UPDATE, Entry, Place, pack
 from countersign.history.kinds import is_sealed
 from countersign.history.plan import Step
+from countersign.history.storage import HELM, config_map, new_name, sealed_body
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, name_of, text, uid_of
-from countersign.resources.names import ANNOTATION_ENVIRONMENTS
 from countersign.workstation.kubectl import Cluster, KubectlError, username_of
 
 _AT_LEAST: Final = timedelta(days=1)
-_LABELS: Final = {"velero.io/exclude-from-backup": "true"}
 Write = tuple[Step, str, JsonObject]
 """A step, the operation, and the object that results."""
 
@@ -54,13 +52,13 @@ class Journal:
                     based_on=text(step.live, "metadata", "resourceVersion"),
                     sealed=is_sealed(step.place),
                 )
-                entries.append((entry, step, {BODY: base64.b64encode(packed).decode()}))
+                entries.append((entry, step, packed))
         made = self._create("configmaps", [self._head(*each) for each in entries])
         bodies = self._create(
             "secrets",
             [
-                self._body(made[entry.name], step, data)
-                for entry, step, data in entries
+                self._body(made[entry.name], step, packed)
+                for entry, step, packed in entries
                 if entry.sealed and entry.name in made
             ],
         )
@@ -80,7 +78,7 @@ class Journal:
         entry = self._entry(
             Place("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
         )
-        head = self._head(entry, steps[0], {BODY: base64.b64encode(packed).decode()})
+        head = self._head(entry, steps[0], packed)
         head["metadata"]["labels"][LABEL_FINISHED] = "true"
         return bool(self._create("configmaps", [head]))
 
@@ -88,36 +86,18 @@ class Journal:
         now = SystemClock().now()
         spans = (each.entry.until - each.entry.at for step in steps for each in step.changes)
         until = now + max([_AT_LEAST, *spans])
-        return Entry(f"change-{secrets.token_hex(6)}", now, until, operation, place, size=size)
+        return Entry(new_name(), now, until, operation, place, size=size)
 
-    def _head(self, entry: Entry, step: Step, data: Json) -> Json:
-        metadata = entry.metadata() | {"namespace": self._store.namespace}
-        metadata["labels"] |= {**_LABELS, LABEL_RUN: self.name}
+    def _head(self, entry: Entry, step: Step, packed: bytes) -> Json:
+        made = config_map(entry, packed, self._store.environments(step.changes), {})
+        made["metadata"]["labels"][LABEL_RUN] = self.name
         if any(each.entry.username == entry.username for each in step.changes):
-            metadata["labels"][LABEL_OWN] = "true"
-        metadata["annotations"][ANNOTATION_ENVIRONMENTS] = self._store.environments(step.changes)
-        return {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": metadata,
-            "binaryData": {} if entry.sealed else data,
-        }
+            made["metadata"]["labels"][LABEL_OWN] = "true"
+        return made
 
-    def _body(self, head: JsonObject, step: Step, data: Json) -> Json:
-        name = name_of(head)
-        labels = {**_LABELS, HEAD: name, LABEL_RUN: self.name}
-        if text(step.live, "metadata", "labels", "owner") == "helm":
-            labels["owner"] = "helm"  # other controllers leave these out of their caches
-        owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": uid_of(head)}
-        metadata = {"name": name, "namespace": self._store.namespace, "labels": labels}
-        return {
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "type": HEAD,
-            "immutable": True,
-            "metadata": metadata | {"ownerReferences": [owner]},
-            "data": data,
-        }
+    def _body(self, head: JsonObject, step: Step, packed: bytes) -> Json:
+        is_helm = text(step.live, "metadata", "labels", "owner") == HELM["owner"]
+        return sealed_body(head, packed, {LABEL_RUN: self.name, **(HELM if is_helm else {})})
 
     def _create(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
         """Those that exist afterwards, by name. One kubectl creates all, which is much quicker."""
@@ -125,8 +105,11 @@ class Journal:
             return {}
         together = {"apiVersion": "v1", "kind": "List", "items": documents}
         try:
-            self._cluster.write("create", together, "--validate=false")
+            self._cluster.write(
+                "create", together, "--validate=false", f"--namespace={self._store.namespace}"
+            )
         except KubectlError as error:
+            # kubectl goes on after a failure, and prints no single document: the list decides.
             self.fault = (
                 "the history denied the write"
                 if error.forbidden

@@ -13,7 +13,7 @@ from countersign.cli.undo_journal import Journal
 from countersign.cli.undo_objects import Restorer
 from countersign.history.entry import Place
 from countersign.history.evidence import Change
-from countersign.history.helm import new_records, revision_of, with_release
+from countersign.history.helm import new_records, revision_of, with_release, without_reinstalled
 from countersign.history.kinds import CLAIMS
 from countersign.history.plan import WRITING, Action, Step, plan, step_for
 from countersign.kube.document import JsonObject, items, name_of, text, uid_of
@@ -111,7 +111,7 @@ class Run:
         store: Store,
     ) -> None:
         self.journal = Journal(cluster, store)
-        self._has_history = bool(store.namespace)
+        self._has_history = store.is_installed
         self._cluster = cluster
         self._terminal = terminal
         self._kept = kept
@@ -135,7 +135,7 @@ class Run:
                     raise
                 found = []
             steps = with_release(steps, record, found)
-        return steps
+        return without_reinstalled(steps)
 
     def read_back(self, steps: Sequence[Step]) -> list[Step]:
         """For each step, what would still be to do, by the objects as they are now."""

@@ -5,7 +5,7 @@ added it, without "became" it removed it. "new" is only for people to read. A st
 key, or {"name": NAME, "at": INDEX} in a list of named things, such as containers.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
 
@@ -121,6 +121,41 @@ def _at(tree: Any, path: Sequence[Any]) -> Any:
     return tree
 
 
+def by_entries(field: JsonObject) -> list[JsonObject]:
+    """A list of named things that was added or removed whole, as one field for each entry.
+
+    So an entry that somebody else has added since is no obstacle.
+    """
+    if "old" in field and "became" in field:
+        return [field]
+    entries = _by_name(field.get("old", field.get("new")))
+    return [
+        {"path": [*field["path"], {"name": name, "at": index}], "whole": True}
+        | ({"old": each} if "old" in field else {"became": digest(each)})
+        for index, (name, each) in enumerate(entries.items())
+    ] or [field]
+
+
+def is_displaced(
+    document: JsonObject, field: JsonObject, others: Sequence[JsonObject], failed: Collection[str]
+) -> bool:
+    """Whether the update renamed this entry of a list, and the new one has to stay.
+
+    Restoring it would give the list both, such as two containers on one port.
+    """
+    return (
+        not isinstance(field["path"][-1], str)
+        and "became" not in field
+        and any(
+            each["path"][:-1] == field["path"][:-1]
+            and "old" not in each
+            and in_words(each) in failed
+            and not is_as_before(document, each)
+            for each in others
+        )
+    )
+
+
 def is_as_before(document: JsonObject, field: JsonObject) -> bool:
     return bool(_at(document, field["path"]) == field.get("old", _ABSENT))
 
@@ -147,11 +182,16 @@ def take_back(document: Json, field: JsonObject, *, force: bool = False) -> bool
         if isinstance(around, dict) and not parent:
             del around[above[-1]]
         return True
+    holder = _at(document, above[:-1]) if field.get("whole") else None
+    if isinstance(holder, dict):
+        parent = holder.setdefault(above[-1], [])
     if isinstance(last, str) or not isinstance(parent, list):
         return False
     parent[:] = [each for each in parent if text(each, "name") != last["name"]]
     if "old" in field:
         parent.insert(last["at"], deepcopy(field["old"]))
+    if isinstance(holder, dict) and not parent:
+        del holder[above[-1]]
     return True
 
 

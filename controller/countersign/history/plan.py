@@ -12,10 +12,12 @@ from countersign.history.entry import CREATE, DELETE, UPDATE, Place
 from countersign.history.evidence import Change, stored
 from countersign.history.fields import (
     APPLIED,
+    by_entries,
     changed,
     digest,
     in_words,
     is_as_before,
+    is_displaced,
     substance,
     take_back,
 )
@@ -28,7 +30,7 @@ MANAGER: Final = "countersign-undo"
 """The field manager of `undo`, until it has handed the fields back."""
 _BOOKKEEPING: Final = (APPLIED, "deployment.kubernetes.io/revision")
 _ASSIGNED: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
-_UNREADABLE: Final = "you may not read it"
+_UNREADABLE: Final = "you may not read it, but a cluster administrator can"
 _NAMED: Final = 5
 
 
@@ -97,7 +99,8 @@ class Step(NamedTuple):
 def _open(change: Change) -> list[JsonObject]:
     return [
         each
-        for each in items(change.body, "fields")
+        for whole in items(change.body, "fields")
+        for each in by_entries(whole)
         if not change.undone or in_words(each) in change.open_fields
     ]
 
@@ -144,7 +147,9 @@ class _Rewind:
                 name = in_words(field)
                 self._oldest[name] = field
                 # Once somebody else has written a field, older changes of it no longer apply.
-                if name not in self._failed and take_back(self.state, field):
+                if is_displaced(self.state, field, _open(change), self._failed):
+                    self._failed.add(name)
+                elif name not in self._failed and take_back(self.state, field):
                     taken += 1
                 elif change.proven or not is_as_before(self.state, field):
                     self._failed.add(name)
@@ -391,7 +396,7 @@ def verdicts(step: Step, changes: Sequence[Change]) -> Iterator[tuple[Change, st
         ):
             yield change, f"no: {found[1]}"
         elif taken:
-            yield change, "yes" if taken == len(change.body["fields"]) else "in part"
+            yield change, "yes" if taken == len(_open(change)) else "in part"
         else:
             yield (
                 change,

@@ -1,0 +1,95 @@
+"""Which recorded changes an `undo` command means, and which are missing."""
+
+from collections.abc import Callable, Sequence
+
+from countersign.cli.history_store import (
+    LABEL_OWN,
+    LABEL_RUN,
+    Choice,
+    Store,
+    is_called,
+    look,
+)
+from countersign.cli.kept_records import (
+    Record,
+)
+from countersign.history.entry import Entry
+from countersign.history.evidence import Change, stored
+from countersign.history.helm import belongs, upgrades
+from countersign.history.inventory import missing, parse_inventory
+from countersign.history.plan import Action, Step, by_object
+from countersign.kube.errors import CountersignError
+from countersign.workstation.kubectl import Cluster
+
+
+def unrecorded(cluster: Cluster, signed: Sequence[Record], changes: Sequence[Change]) -> list[Step]:
+    """What approved deletions contained, and is gone without an entry."""
+    known = {each.entry.place for each in changes if each.selected}
+    seen = [each for record in signed for each in parse_inventory(record.inventory)]
+    places = {each.place for each in missing(seen, (each.entry for each in changes))} - known
+    return [
+        Step(Action.CANNOT, place, (), {}, {}).leave("the history has no entry of its deletion")
+        for place, found in look(cluster, places).items()
+        if not found
+    ]
+
+
+def selected_changes(cluster: Cluster, store: Store, choice: Choice) -> list[Change]:
+    """The name of an object alone means its latest stored change."""
+
+    def is_meant(entry: Entry) -> bool:
+        if run := store.label(entry, LABEL_RUN):  # or the same command would undo its own work
+            is_named = not {run, entry.name, entry.name.removeprefix("change-")}.isdisjoint(
+                choice.names
+            )
+            return is_named or bool(choice.by and not store.label(entry, LABEL_OWN))
+        # People's changes only if they are named.
+        return bool(choice.names or (entry.by and (choice.by or entry.agents)))
+
+    changes = store.timeline(list(filter(is_meant, store.chosen(choice))))
+    selected = [each.entry for each in changes if each.selected]
+    for name in choice.names:
+        if len({each.place.namespace for each in selected if is_called(name, each.place)}) > 1:
+            raise CountersignError(
+                f"{name!a} has changes in several namespaces. Choose one with -n."
+            )
+    if not choice.names or choice.by or choice.since:
+        return changes
+    live = look(cluster, (each.entry.place for each in changes))
+    latest = {
+        (name, each.entry.place.words): each.entry.name
+        for some in by_object(changes)
+        for each in stored(some, live[some[-1].entry.place] or {})
+        for name in choice.names
+        if each.selected and choice.calls(name, each.entry)
+    }.values()
+    return [
+        each._replace(
+            selected=each.entry.name in latest or store.label(each.entry, LABEL_RUN) in choice.names
+        )
+        for each in changes
+    ]
+
+
+def with_helm_upgrades(
+    store: Store,
+    steps: Sequence[Step],
+    changes: Sequence[Change],
+    plan: Callable[[Sequence[Change]], list[Step]],
+) -> list[Step]:
+    """Widen a selection that has only a part of a Helm upgrade to all of that upgrade.
+
+    Otherwise Helm's records and the objects would disagree.
+    """
+    names = {each.entry.name for each in changes if each.selected}
+    records, more = [], set()
+    for record, during in upgrades(store.listed):
+        if not names.isdisjoint(during) and any(belongs(each, record) for each in steps):
+            records.append(record)
+            more |= during - names
+    if not more:
+        return list(steps)
+    wider = plan(store.timeline([each for each in store.listed if each.name in names | more]))
+    of_releases = [each for each in wider if any(belongs(each, record) for record in records)]
+    places = {each.place for each in of_releases}
+    return [*of_releases, *(each for each in steps if each.place not in places)]

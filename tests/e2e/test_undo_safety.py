@@ -1,0 +1,129 @@
+"""`undo` loses nothing, repeats nothing, and leaves Helm's records right."""
+
+import base64
+import json
+import re
+
+import pytest
+
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import deployment, manifest, unique
+from tests.demo.person import Person
+
+
+@pytest.fixture
+def alice(cluster, tmp_path):
+    return Person.at(cluster.paths, "alice", tmp_path)
+
+
+def run(person, command, code=0):
+    ran = person.run(f"kubectl countersign {command}")
+    assert ran.code == code, ran.text
+    return ran.text
+
+
+def wait_for_entries(cluster, namespace, count):
+    store, label = path("configmaps", namespace="countersign-history"), "kube-countersign.dev"
+    waiting.until(
+        lambda: (
+            len(cluster.api.list(store, labelSelector=f"{label}/namespace={namespace}")) >= count
+        ),
+        "the changes were to be recorded",
+    )
+
+
+def test_a_rotated_password_is_saved_or_left(cluster, alice, tmp_path):
+    name = cluster.namespace("shop")
+    secret = path("secrets", "db", namespace=name)
+    cluster.api.create(
+        path("secrets", namespace=name), manifest("Secret", "db", stringData={"key": "leaked"})
+    )
+    cluster.patch("kiro", secret, {"stringData": {"key": "fresh"}}).passed()
+
+    def value():
+        return base64.b64decode(cluster.api.get(secret)["data"]["key"]).decode()
+
+    waiting.until(lambda: " yes " in run(alice, f"changes -n {name}"), "it was to be recorded")
+    reader = unique("reader")
+    rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "update"]}]
+    with cluster.api.kept(path("clusterroles"), manifest("ClusterRole", reader, rules=rules)):
+        unable = Person.at(cluster.paths, cluster.new_human(reader, role=reader), tmp_path / "r")
+        assert "--accept-loss" in run(unable, f"undo -n {name} --yes", 1)
+    assert value() == "fresh"
+    said = run(alice, f"undo secret/db -n {name} --yes")
+    assert ("the Secret's old value" in said, value()) == (True, "leaked")
+    run(alice, re.search(r"undo undo-\w+", said)[0] + " --yes")
+    assert "0 restored, 1 already as before" in run(alice, f"undo secret/db -n {name} --yes")
+    assert value() == "fresh"
+
+
+@pytest.mark.nightly(reason="runs the plugin with a narrow role")
+def test_people_on_call_delete_what_is_new_but_for_one_object(cluster, tmp_path):
+    name = cluster.namespace("shop")
+    dan = Person.at(
+        cluster.paths, cluster.new_human(unique("dan"), role="countersign-undo"), tmp_path
+    )
+    for each in ("one", "two"):
+        cluster.api_as("kiro").create(
+            path("configmaps", namespace=name), manifest("ConfigMap", each)
+        )
+    wait_for_entries(cluster, name, 2)
+    assert "These would: --by " in run(dan, "undo --by kyro --yes")
+    run(dan, f"undo -n {name} --created --except cm/two --yes")
+    found = [
+        cluster.api.exists(path("configmaps", each, namespace=name)) for each in ("one", "two")
+    ]
+    assert found == [False, True]
+
+
+@pytest.mark.nightly(reason="deletes a namespace")
+def test_what_the_operator_saw_needs_no_privileged_flag(cluster, alice):
+    name, body = cluster.namespace("shop"), deployment("agent", replicas=0)
+    body["spec"]["template"]["spec"]["volumes"] = [{"name": "host", "hostPath": {"path": "/var"}}]
+    cluster.api.create(path("deployments", namespace=name), body)
+    cluster.approve(request := cluster.delete_namespace("kiro", name).held())
+    cluster.wait_for(request, "Approved")
+    cluster.delete_namespace("kiro", name).passed()
+    cluster.api.wait_gone(path("namespaces", name), timeout=120)
+    run(alice, f"undo {name} --yes")
+    assert cluster.api.exists(path("deployments", "agent", namespace=name))
+
+
+@pytest.mark.nightly(reason="runs Helm")
+@pytest.mark.parametrize("story", ["latest", "one object", "upgraded since"])
+def test_helms_records_stay_right(cluster, alice, tmp_path, story):
+    name, chart = cluster.namespace("shop"), tmp_path / "chart"
+    (chart / "templates").mkdir(parents=True)
+    (chart / "Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
+    web = json.dumps(manifest("ConfigMap", "web", data={"tag": "{{ .Values.tag }}"}))
+    (chart / "templates/web.yaml").write_text(web)
+    extra = json.dumps(manifest("ConfigMap", "extra"))
+    (chart / "templates/extra.yaml").write_text(
+        '{{ if eq .Values.tag "bad" }}\n' + extra + "\n{{ end }}"
+    )
+
+    def helm(user, verb, *flags):
+        ran = cluster.helm(user, verb, "shop", chart, "--namespace", name, *flags)
+        assert ran.returncode == 0, ran.stderr
+
+    def state():
+        records = cluster.api.list(path("secrets", namespace=name), labelSelector="owner=helm")
+        return (
+            cluster.api.get(path("configmaps", "web", namespace=name))["data"]["tag"],
+            cluster.api.exists(path("configmaps", "extra", namespace=name)),
+            [each["metadata"]["labels"]["status"] for each in records],
+        )
+
+    helm("alice", "install", "--set=tag=good")
+    helm("kiro", "upgrade", "--set=tag=bad")
+    wait_for_entries(cluster, name, 5)
+    if story == "upgraded since":
+        helm("alice", "upgrade", "--reuse-values")
+        assert "helm rollback shop 1" in run(alice, f"undo --by kiro -n {name} --yes", 1)
+        assert state() == ("bad", True, ["superseded", "superseded", "deployed"])
+        return
+    run(alice, f"undo {'cm/web' if story == 'one object' else '--by kiro'} -n {name} --yes")
+    assert state() == ("good", False, ["deployed"])
+    helm("alice", "upgrade", "--reuse-values")
+    assert state() == ("good", False, ["superseded", "deployed"])
