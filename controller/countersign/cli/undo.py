@@ -32,11 +32,16 @@ from countersign.cli.store_health import store_fault
 from countersign.cli.undo_claims import needed_first
 from countersign.cli.undo_report import not_copied, report
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
-from countersign.cli.undo_selection import selected_changes, unrecorded, with_helm_upgrades
+from countersign.cli.undo_selection import (
+    changes_of,
+    selected_changes,
+    unrecorded,
+    with_helm_upgrades,
+)
 from countersign.history.entry import DELETE
 from countersign.history.inventory import is_vouched, parse_inventory
 from countersign.history.kinds import CLAIMS
-from countersign.history.manifests import grants, without_conditions_since
+from countersign.history.manifests import grants
 from countersign.history.plan import WRITING, Action, Step
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import items, text
@@ -188,11 +193,8 @@ def undo(
     for each in signed:
         mark(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)  # 2
         wait_for_the_end(cluster, terminal, each)
-    of_records = [
-        without_conditions_since(change, each.signed.since) if each.signed else change
-        for each in signed
-        for change in each.changes(store)
-    ]
+    volumes = volumes_of(cluster, kept)
+    of_records = [change for each in signed for change in changes_of(cluster, store, each, volumes)]
     changes = list(
         {
             (each.entry.name, each.entry.place): each
@@ -204,7 +206,7 @@ def undo(
     if not (record or changes):
         terminal.say(store.what_would_match())
         return 0
-    run, volumes = Run(cluster, terminal, kept, wishes, now, store), volumes_of(cluster, kept)
+    run = Run(cluster, terminal, kept, wishes, now, store)
     steps = run.plan(changes)
     steps = with_helm_upgrades(store, steps, changes, run.plan) if not record else steps
     steps += unrecorded(cluster, signed, changes)

@@ -8,7 +8,7 @@ from typing import Final
 
 from countersign.cli.history_store import LABEL_FINISHED, LABEL_OWN, LABEL_RUN, Store, everything
 from countersign.history.bodies import body_of
-from countersign.history.entry import MOST_BYTES, UPDATE, Entry, Place, pack
+from countersign.history.entry import CREATE, MOST_BYTES, UPDATE, Entry, Place, pack
 from countersign.history.kinds import is_sealed
 from countersign.history.plan import Step
 from countersign.history.storage import HELM, config_map, new_name, sealed_body
@@ -33,6 +33,14 @@ class Journal:
     @cached_property
     def username(self) -> str:
         return username_of(self._cluster)
+
+    def is_known(self, uid: str) -> bool:
+        """Whether the history has an entry of this object that is not its creation by a person."""
+        return uid in self._known
+
+    @cached_property
+    def _known(self) -> set[str]:
+        return {each.uid for each in self._store.listed if each.agents or each.operation != CREATE}
 
     def save(self, writes: Sequence[Write]) -> set[Place]:
         """Returns the objects that could not be saved; `fault` says why."""

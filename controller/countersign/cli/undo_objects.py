@@ -119,15 +119,17 @@ class Restorer:
             [
                 (step._replace(live={}), CREATE, written)
                 for step, written in self._written
-                if step.changes
-                and (
-                    uid_of(written) != uid_of(step.live)
-                    or (step.action is Action.FINISH and _was_created(step))
-                )
+                if step.changes and self._is_new(step, written)
             ]
         )
         if self._written:
             at_once(*(partial(self._hand_back, *each) for each in self._written))
+
+    def _is_new(self, step: Step, written: JsonObject) -> bool:
+        """Whether this undo, or the interrupted one that it finishes, has created the object."""
+        if step.action is Action.FINISH:
+            return _was_created(step) and not self._journal.is_known(uid_of(written))
+        return uid_of(written) != uid_of(step.live)
 
     def fail(self, place: Place, why: str) -> None:
         self.failed.add(place)
