@@ -1,6 +1,6 @@
 """Which recorded changes an `undo` command means, and which are missing."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from countersign.cli.history_store import (
     LABEL_OWN,
@@ -12,14 +12,37 @@ from countersign.cli.history_store import (
 )
 from countersign.cli.kept_records import (
     Record,
+    has_released,
+    present,
 )
 from countersign.history.entry import Entry
 from countersign.history.evidence import Change, stored
 from countersign.history.helm import belongs, upgrades
 from countersign.history.inventory import missing, parse_inventory
+from countersign.history.kinds import CLAIMS
+from countersign.history.manifests import without_conditions_since
 from countersign.history.plan import Action, Step, by_object
+from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.workstation.kubectl import Cluster
+
+
+def changes_of(
+    cluster: Cluster, store: Store, record: Record, volumes: Mapping[str, JsonObject]
+) -> list[Change]:
+    """The changes of an approved deletion.
+
+    If its volumes have lost their PVCs again, only this record can bind them. So those PVCs do not
+    count as finished, nor does anything else if the whole namespace is gone again.
+    """
+    changes, signed = record.changes(store), record.signed
+    if has_released(record, volumes):
+        is_gone = record.is_namespace and not present(cluster, "namespaces", [record.called])
+        changes = [
+            each._replace(undone=False) if is_gone or each.entry.place.kind == CLAIMS else each
+            for each in changes
+        ]
+    return [without_conditions_since(each, signed.since) for each in changes] if signed else changes
 
 
 def unrecorded(cluster: Cluster, signed: Sequence[Record], changes: Sequence[Change]) -> list[Step]:
