@@ -107,6 +107,7 @@ def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):
     assert listed(alice, name) == [
         ("DELETE", "secrets", "yes"),
         ("DELETE", "configmaps", "is back"),
+        ("CREATE", "configmaps", "with --created"),  # by the undo
     ]
     ok(alice, f"kubectl countersign discard --secret {name}/web --yes")
     assert listed(alice, name)[0][2] == "no: its old contents were discarded"
