@@ -15,7 +15,7 @@ from countersign.history.entry import Place
 from countersign.history.evidence import Change
 from countersign.history.helm import new_records, revision_of, with_release, without_reinstalled
 from countersign.history.kinds import CLAIMS
-from countersign.history.plan import WRITING, Action, Step, plan, step_for
+from countersign.history.plan import WRITING, Action, Step, has_all, plan, step_for
 from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
@@ -155,6 +155,10 @@ class Run:
                 if step.changes
                 else step._replace(action=Action.NOTHING)
             )
+            is_created = step.action is Action.BRING_BACK and after.action is Action.DIFFERS
+            if is_created and has_all(step.place, step.wanted, found):
+                action = Action.STAYS if step.left else Action.NOTHING
+                return after._replace(action=action, left=step.left)
             if after.action in WRITING and after.action is not Action.FINISH:
                 return after.leave("it is not as before")
             return after

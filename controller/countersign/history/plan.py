@@ -322,6 +322,12 @@ def _comparable(place: Place, document: JsonObject) -> Json:
     return made
 
 
+def has_all(place: Place, wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether the live object differs at most by additions, such as defaults."""
+    fields = changed(*(_comparable(place, each) for each in (wanted, live)), secret=True)
+    return not any("old" in each for each in fields)
+
+
 def _differences(wanted: JsonObject, live: JsonObject) -> str:
     fields = [
         in_words(each) for each in changed(wanted, live, secret=True) if each["path"][-1] != APPLIED
