@@ -446,6 +446,7 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingwebhookconfigurations
+  - mutatingwebhookconfigurations
   - validatingadmissionpolicies
   - validatingadmissionpolicybindings
   - mutatingadmissionpolicies
@@ -474,6 +475,7 @@ rules:
   - countersign-leaving
   - countersign-makers
   - countersign-records
+  - countersign-suspended
   verbs: [patch, delete]
 # Some of these names are those of earlier versions, whose guards it removes.
 - apiGroups: [admissionregistration.k8s.io]
@@ -541,6 +543,11 @@ rules:
   - countersign-stand-in-people
   - countersign-stand-in-people-cloud
   - countersign-stand-in-people-inside
+  verbs: [patch, delete]
+# The webhook that sets labels where the mutating policy cannot be stored, as below Kubernetes 1.36.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations]
+  resourceNames: [countersign-label]
   verbs: [patch, delete]
 # The policies for all marks, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]
@@ -723,7 +730,10 @@ rules:
   verbs: [list]
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, protectedenvironments]
-  verbs: [get, list]
+  verbs: [list]
+# `suspend`. The policy countersign-records narrows the patch to adding a suspension. The Lease shows whether an operator runs.
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities/status], verbs: [get, patch]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [countersign-operator], verbs: [get]}
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [get, list]
@@ -733,25 +743,6 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [patch]
-# For --created and --replace. Nothing here holds data that the history cannot save first.
-- apiGroups: [""]
-  resources: [configmaps, endpoints, limitranges, resourcequotas, serviceaccounts, services]
-  verbs: [delete]
-- apiGroups: [apps]
-  resources: [daemonsets, deployments]
-  verbs: [delete]
-- apiGroups: [autoscaling]
-  resources: [horizontalpodautoscalers]
-  verbs: [delete]
-- apiGroups: [batch]
-  resources: [cronjobs, jobs]
-  verbs: [delete]
-- apiGroups: [networking.k8s.io]
-  resources: [ingresses, networkpolicies]
-  verbs: [delete]
-- apiGroups: [policy]
-  resources: [poddisruptionbudgets]
-  verbs: [delete]
 - apiGroups: [""]
   resources: [configmaps, endpoints, limitranges, namespaces, nodes, persistentvolumeclaims, podtemplates, replicationcontrollers, resourcequotas, serviceaccounts, services]
   verbs: [get, list, create, update]
@@ -839,6 +830,8 @@ rules:
 # Whose Ingress has caused the Service by which cert-manager answers a challenge.
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
+# Which of Flux's sources read the source that an agent changes.
+- {apiGroups: [source.toolkit.fluxcd.io], resources: [gitrepositories, helmcharts], verbs: [list]}
 # Whether an agent may enter a pod; and what runs on a node that it cordons after a refusal.
 - apiGroups: [""]
   resources: [pods]
@@ -907,7 +900,7 @@ rules:
 - {apiGroups: [kubeflow.org], resources: [profiles], verbs: [get, list]}
 - {apiGroups: [kustomize.toolkit.fluxcd.io], resources: [kustomizations], verbs: [get, list]}
 - {apiGroups: [longhorn.io], resources: [volumes], verbs: [get, list]}
-- {apiGroups: [management.cattle.io], resources: [projects], verbs: [get, list]}
+- {apiGroups: [management.cattle.io], resources: [clusters, projects], verbs: [get, list]}
 - {apiGroups: [minio.min.io], resources: [tenants], verbs: [get, list]}
 - {apiGroups: [mongodbcommunity.mongodb.com], resources: [mongodbcommunity], verbs: [get, list]}
 - {apiGroups: [mysql.oracle.com], resources: [innodbclusters], verbs: [get, list]}
@@ -919,6 +912,7 @@ rules:
 - {apiGroups: [planetscale.com], resources: [vitessclusters], verbs: [get, list]}
 - {apiGroups: [postgres-operator.crunchydata.com], resources: [postgresclusters], verbs: [get, list]}
 - {apiGroups: [postgresql.cnpg.io], resources: [clusters], verbs: [get, list]}
+- {apiGroups: [provisioning.cattle.io], resources: [clusters], verbs: [get, list]}
 - {apiGroups: [psmdb.percona.com], resources: [perconaservermongodbs], verbs: [get, list]}
 - {apiGroups: [pxc.percona.com], resources: [perconaxtradbclusters], verbs: [get, list]}
 - {apiGroups: [rabbitmq.com], resources: [queues, rabbitmqclusters], verbs: [get, list]}

@@ -12,6 +12,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from countersign.cli.doctor_labels import check_labelling
 from countersign.cli.doctor_setup import (
     NAMED,
     Finding,
@@ -27,6 +28,7 @@ from countersign.cli.doctor_setup import (
     without_namespaces,
 )
 from countersign.cli.store_health import check_store
+from countersign.cli.suspended_agents import check_suspensions
 from countersign.escalation.posture.bypasses import BYPASSES
 from countersign.history.entry import store_of
 from countersign.kube.clock import SystemClock
@@ -196,6 +198,11 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         proof,
         # Without a proof, do not claim that people are held back.
         *([] if proof.state is State.FAILED and people.state is State.OK else [people]),
+        *(
+            ()
+            if proof.state is State.FAILED
+            else check_labelling(cluster, identities, own_namespace)
+        ),
         *check_accounts(absent, accounts),
         *check_operator(None if bindings is None else leases, own_namespace, now),
         *check_pods(ours, own_namespace),
@@ -204,6 +211,7 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *check_protect(environments),
         *check_owners(namespaces or (), ours),
         *_conditions(identities, "agent"),
+        *check_suspensions(identities),
         *_bypasses(identities),
         *_history(identities, store_of(own_namespace)),
         *check_store(environments, store_of(own_namespace)),
@@ -305,8 +313,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
                 and text(condition, "reason") != "Announced"
             ):
                 finding = Finding(State.OK, message)
-            elif kind == "Held" and status == "False":
-                continue  # `_bypasses` reports this, with remedies
+            elif kind in ("Held", "Suspended") and status == "False":
+                continue  # `_bypasses` and `check_suspensions` report these, with remedies
             else:
                 remedy = _REMEDIES.get(text(condition, "reason")) or _REMEDIES.get(kind, "")
                 finding = Finding(

@@ -32,7 +32,6 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.resources.kept import INVENTORY, LOST
 from countersign.resources.names import (
     ANNOTATION_REVOKED,
     ANNOTATION_UNDO,
@@ -199,6 +198,8 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
 
 def records(cluster: Cluster) -> list[Record]:
     """The newest first. Raises CountersignError."""
+    from countersign.resources.kept import INVENTORY, LOST  # noqa: PLC0415  # the plugin starts faster without it
+
     # This binding names Countersign's namespace. Agents cannot change the binding, but they could
     # create a namespace with any name.
     binding = present(cluster, "clusterrolebindings", ["countersign-operator"])

@@ -28,7 +28,6 @@ from countersign.cli.kept_records import (
     volumes_in_words,
     volumes_of,
 )
-from countersign.cli.store_health import store_fault
 from countersign.cli.undo_claims import needed_first
 from countersign.cli.undo_report import not_copied, report
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
@@ -39,7 +38,6 @@ from countersign.cli.undo_selection import (
     with_helm_upgrades,
 )
 from countersign.history.entry import DELETE
-from countersign.history.inventory import is_vouched, parse_inventory
 from countersign.history.kinds import CLAIMS
 from countersign.history.manifests import grants
 from countersign.history.plan import WRITING, Action, Step
@@ -155,6 +153,8 @@ def undo(
 
     Exit status 1 if something could not come back. Raises CountersignError.
     """
+    from countersign.cli.store_health import store_fault  # noqa: PLC0415  # the plugin starts faster without it
+
     kept, store = at_once(lambda: records(cluster), lambda: Store(cluster))  # 1
     is_one = len(choice.names) == 1 and not (choice.by or choice.since)
     record = (
@@ -311,6 +311,8 @@ def _ask_about_power(
     cluster: Cluster, terminal: Terminal, steps: Sequence[Step], signed: Sequence[Record]
 ) -> None:
     """Raises CountersignError unless the person agrees."""
+    from countersign.history.inventory import is_vouched, parse_inventory  # noqa: PLC0415  # the plugin starts faster without it
+
     # A record's own copies have no username: the operator wrote them.
     seen = [each for record in signed for each in parse_inventory(record.inventory)]
     shown = [

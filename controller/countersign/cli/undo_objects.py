@@ -4,10 +4,9 @@ from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from functools import partial
 from itertools import groupby
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from countersign.cli.history_store import get
-from countersign.cli.undo_journal import Journal, Write
 from countersign.history.entry import CREATE, DELETE, LABEL_ASIDE, UPDATE, Place
 from countersign.history.fields import is_our_mark
 from countersign.history.helm import revision_of
@@ -19,6 +18,9 @@ from countersign.kube.document import Json, JsonObject, items, mapping, strings,
 from countersign.resources.names import RBAC
 from countersign.workstation.kubectl import Cluster, KubectlError, at_once
 from countersign.workstation.terminal import Terminal, red, yellow
+
+if TYPE_CHECKING:
+    from countersign.cli.undo_journal import Journal, Write
 
 # The API server's words for the address or port of another Service.
 _TAKEN: Final = "is already allocated"
@@ -74,7 +76,7 @@ class Restorer:
         cluster: Cluster,
         terminal: Terminal,
         steps: Sequence[Step],
-        journal: Journal,
+        journal: "Journal",
         *,
         replace: bool,
         accept_loss: bool,
@@ -370,7 +372,7 @@ def _result(step: Step) -> JsonObject:
     return step.wanted
 
 
-def _write_of(step: Step) -> Write | None:
+def _write_of(step: Step) -> "Write | None":
     """None for a step that overwrites nothing."""
     if step.action is Action.DELETE:
         return step, DELETE, {}

@@ -9,7 +9,6 @@ from typing import NamedTuple
 from countersign.cli.history_store import Store, everything, get, look
 from countersign.cli.kept_records import Record, ask, is_ending, present, revoke, until
 from countersign.cli.undo_claims import bring_claims, give, put_claims_aside, uses
-from countersign.cli.undo_journal import Journal
 from countersign.cli.undo_objects import Restorer
 from countersign.history.entry import Place
 from countersign.history.evidence import Change
@@ -110,6 +109,8 @@ class Run:
         now: datetime,
         store: Store,
     ) -> None:
+        from countersign.cli.undo_journal import Journal  # noqa: PLC0415  # the plugin starts faster without it
+
         self.journal = Journal(cluster, store)
         self._has_history = store.is_installed
         self._cluster = cluster

@@ -18,7 +18,6 @@ from countersign.cli.kept_records import (
 from countersign.history.entry import Entry
 from countersign.history.evidence import Change, stored
 from countersign.history.helm import belongs, upgrades
-from countersign.history.inventory import missing, parse_inventory
 from countersign.history.kinds import CLAIMS
 from countersign.history.manifests import without_conditions_since
 from countersign.history.plan import Action, Step, by_object
@@ -47,6 +46,8 @@ def changes_of(
 
 def unrecorded(cluster: Cluster, signed: Sequence[Record], changes: Sequence[Change]) -> list[Step]:
     """What approved deletions contained, and is gone without an entry."""
+    from countersign.history.inventory import missing, parse_inventory  # noqa: PLC0415  # the plugin starts faster without it
+
     known = {each.entry.place for each in changes if each.selected}
     seen = [each for record in signed for each in parse_inventory(record.inventory)]
     places = {each.place for each in missing(seen, (each.entry for each in changes))} - known
