@@ -88,14 +88,10 @@ rules:
   verbs: [list]
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, protectedenvironments]
-<<<<<<< HEAD
   verbs: [get, list]
-=======
-  verbs: [list]
 # `suspend`. The policy countersign-records narrows the patch to adding a suspension. The Lease shows whether an operator runs.
 - {apiGroups: [kube-countersign.dev], resources: [agentidentities/status], verbs: [get, patch]}
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [countersign-operator], verbs: [get]}
->>>>>>> main
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [get, list]
