@@ -111,13 +111,13 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
     ran = alice.run(
         f"kubectl countersign undo {namespace}", answers=[(YES, "y"), ("Put it there? [y/N] ", "y")]
     )
-    assert ran.code == 0, ran.text
+    assert ran.code == 1, ran.text  # the ConfigMap is not as before
     assert (
         f"system:serviceaccount:agents:kiro has created a new namespace {namespace}, " in ran.text
     )
     assert phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
-    assert f"Not changed, since they already exist: configmaps {namespace}/settings." in ran.text
+    assert f"Left: configmaps {namespace}/settings: another object has its name" in ran.text
     assert cluster.api.get(f"{settings}/settings")["data"] == {"currency": "USD"}
     assert cluster.api.exists(path("deployments", "api", namespace=namespace))
     for url in (
