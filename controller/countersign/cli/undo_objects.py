@@ -262,7 +262,13 @@ class Restorer:
         status = mapping(step.wanted, "status")
         if not is_custom(step.place.group) or not status or status == mapping(written, "status"):
             return written
-        return self._update(step.place, written, lambda live: {**live, "status": status}, "/status")
+
+        def restored(live: Json) -> Json:
+            """Conditions that its controller has written in the meantime are newer."""
+            newer = items(live, "status", "conditions")
+            return {**live, "status": {**status, **({"conditions": newer} if newer else {})}}
+
+        return self._update(step.place, written, restored, "/status")
 
     def _owners(self, step: Step) -> list[JsonObject]:
         """Those that exist.

@@ -160,6 +160,8 @@ class Run:
             if is_created and has_all(step.place, step.wanted, found):
                 action = Action.STAYS if step.left else Action.NOTHING
                 return after._replace(action=action, left=step.left)
+            if step.action is Action.REPLACE and after.action is Action.DIFFERS:
+                return after.leave("it is not as before: a controller may have changed it again")
             if after.action in WRITING and after.action is not Action.FINISH:
                 return after.leave("it is not as before")
             return after
