@@ -8,8 +8,8 @@ import pytest
 from countersign.cli.changes import show_changes
 from countersign.cli.history_store import Choice, add_choice
 from countersign.history.entry import Entry, Place
-from countersign.history.fields import changed
 from countersign.history.evidence import Change
+from countersign.history.fields import changed
 from countersign.history.plan import Action, step_for
 from countersign.kube.errors import CountersignError
 from countersign.workstation.terminal import Terminal
