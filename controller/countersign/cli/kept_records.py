@@ -16,8 +16,9 @@ from typing import Final, NamedTuple
 
 from countersign.cli.history_store import Choice, Store, look
 from countersign.history.entry import DELETE, Entry, Place
+from countersign.history.evidence import Change
 from countersign.history.kinds import CLAIMS, is_custom
-from countersign.history.plan import Action, Change, plan
+from countersign.history.plan import Action, plan
 from countersign.history.signed import Signed, signed_in
 from countersign.kube.document import (
     JsonObject,
@@ -72,6 +73,10 @@ class Record(NamedTuple):
     """`data.record`: target, requester, signers, approved, until, volumes and notCopied."""
     packed: str
     """The manifests."""
+    inventory: str = ""
+    """See history/inventory.py."""
+    lost: Sequence[str] = ()
+    """The operator's sentences about what the history did not record."""
 
     @property
     def target(self) -> JsonObject:
@@ -151,7 +156,7 @@ class Record(NamedTuple):
             self.called if self.is_namespace else text(self.target, "namespace"),
         )
         found = (
-            store.opened(
+            store.timeline(
                 [
                     each
                     for each in store.entries(Choice(since=signed.since, namespace=within))
@@ -161,7 +166,7 @@ class Record(NamedTuple):
             if signed
             else []
         )
-        whole = {each.entry.place for each in found if each.body}
+        whole = {each.entry.place for each in found if each.body and each.selected}
         return [*found, *(each for each in self.copies() if each.entry.place not in whole)]
 
 
@@ -193,6 +198,8 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
 
 def records(cluster: Cluster) -> list[Record]:
     """The newest first. Raises CountersignError."""
+    from countersign.resources.kept import INVENTORY, LOST  # noqa: PLC0415  # the plugin starts faster without it
+
     # This binding names Countersign's namespace. Agents cannot change the binding, but they could
     # create a namespace with any name.
     binding = present(cluster, "clusterrolebindings", ["countersign-operator"])
@@ -210,6 +217,8 @@ def records(cluster: Cluster) -> list[Record]:
                 mapping(each, "metadata", "annotations"),
                 parse(text(each, "data", "record")),
                 text(each, "binaryData", "objects.json.gz"),
+                text(each, "data", INVENTORY),
+                parse(text(each, "data", LOST) or "[]"),
             )
             for each in found
         ),
@@ -315,13 +324,21 @@ def has_released(record: Record, volumes: Mapping[str, JsonObject]) -> bool:
     )
 
 
-def revoke(cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime) -> None:
+def revoke(
+    cluster: Cluster, terminal: Terminal, kept: Sequence[Record], now: datetime, *, wait: bool
+) -> None:
     """End the signatures of these records.
 
     Otherwise they would delete again what comes back. Raises CountersignError.
     """
     for record in kept:
         mark(cluster, record, {ANNOTATION_REVOKED: render_time(now)})
+
+    if kept and not wait:
+        terminal.say(
+            "This cluster's operator cannot end the old approval: it is valid until it expires."
+        )
+        return
 
     def have_ended() -> bool:
         requests = present(cluster, f"changerequests.{GROUP}", (each.name for each in kept))
