@@ -8,7 +8,12 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.history_store import Choice, Store, add_choice
+from countersign.cli.history_store import (
+    Choice,
+    Store,
+    add_choice,
+    is_called,
+)
 from countersign.cli.kept_records import (
     Record,
     deleted,
@@ -23,12 +28,20 @@ from countersign.cli.kept_records import (
     volumes_in_words,
     volumes_of,
 )
+from countersign.cli.suspended_agents import active_agent_hints
 from countersign.cli.undo_claims import needed_first
+from countersign.cli.undo_report import not_copied, report
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
+from countersign.cli.undo_selection import (
+    changes_of,
+    selected_changes,
+    unrecorded,
+    with_helm_upgrades,
+)
 from countersign.history.entry import DELETE
 from countersign.history.kinds import CLAIMS
 from countersign.history.manifests import grants
-from countersign.history.plan import WRITING, Action, Change, Step
+from countersign.history.plan import WRITING, Action, Step
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import items, text
 from countersign.kube.errors import CountersignError
@@ -42,7 +55,7 @@ from countersign.reviewing.change_requests import in_one_unit
 from countersign.workstation.arguments import command_parser, kubectl_of
 from countersign.workstation.kubectl import Cluster, at_once
 from countersign.workstation.program_name import program
-from countersign.workstation.terminal import Part, Terminal, bold, green, red, yellow
+from countersign.workstation.terminal import Part, Terminal, bold, red, yellow
 
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    take back what this agent deleted and changed
@@ -79,8 +92,17 @@ def undo_command(arguments: Sequence[str]) -> int:
             ["--privileged"],
             "also write, without asking, what agents may not write themselves",
         ),
+        (["--accept-loss"], "also overwrite Secrets and delete objects that cannot be saved first"),
     ):
         parser.add_argument(*flags, action="store_true", help=does)
+    parser.add_argument(
+        "--except",
+        dest="without",
+        action="append",
+        default=[],
+        metavar="KIND/NAME",
+        help="leave this object out; may be repeated",
+    )
     options = parser.parse_intermixed_args(arguments)
     cluster, terminal, now = kubectl_of(options), Terminal(), SystemClock().now()
     choice, wishes = (
@@ -93,6 +115,8 @@ def undo_command(arguments: Sequence[str]) -> int:
         if not any(choice):
             show_kept(cluster, terminal, now)
             return 0
+        for hint in active_agent_hints(cluster, choice.by) if choice.by else ():
+            terminal.say(hint)
         return undo(cluster, terminal, choice, now, wishes)
 
 
@@ -132,6 +156,8 @@ def undo(
 
     Exit status 1 if something could not come back. Raises CountersignError.
     """
+    from countersign.cli.store_health import store_fault  # noqa: PLC0415  # the plugin starts faster without it
+
     kept, store = at_once(lambda: records(cluster), lambda: Store(cluster))  # 1
     is_one = len(choice.names) == 1 and not (choice.by or choice.since)
     record = (
@@ -139,6 +165,8 @@ def undo(
         if is_one
         else None
     )
+    if record and record.signed and not store.namespace:
+        store.open_after_rollback(record.own_namespace)
     if record and ANNOTATION_DISCARD in record.annotations:
         raise CountersignError(
             f"Somebody has discarded the kept data of {record.words}, which is being deleted now."
@@ -147,11 +175,15 @@ def undo(
     chosen = (
         []
         if record
-        else _chosen(
-            store, choice._replace(names=[called.get(name, name) for name in choice.names])
+        else selected_changes(
+            cluster, store, choice._replace(names=[called.get(name, name) for name in choice.names])
         )
     )
-    gone = {each.entry.uid for each in chosen if each.entry.operation == DELETE}
+    gone = {
+        each.entry.uid
+        for each in chosen
+        if each.entry.operation == DELETE and each.selected and not each.undone
+    }
     signed = (
         [record]
         if record
@@ -164,14 +196,32 @@ def undo(
     for each in signed:
         mark(cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True)  # 2
         wait_for_the_end(cluster, terminal, each)
-    changes = [*chosen, *(change for each in signed for change in each.changes(store))]
-    run, volumes = Run(cluster, terminal, kept, wishes, now), volumes_of(cluster, kept)
+    volumes = volumes_of(cluster, kept)
+    of_records = [change for each in signed for change in changes_of(cluster, store, each, volumes)]
+    changes = list(
+        {
+            (each.entry.name, each.entry.place): each
+            for each in sorted([*chosen, *of_records], key=lambda each: each.selected)
+        }.values()
+    )
+    if fault := store_fault(cluster):
+        terminal.say(yellow(fault))
+    if not (record or changes):
+        terminal.say(store.what_would_match())
+        return 0
+    run = Run(cluster, terminal, kept, wishes, now, store)
     steps = run.plan(changes)
+    steps = with_helm_upgrades(store, steps, changes, run.plan) if not record else steps
+    steps += unrecorded(cluster, signed, changes)
     steps += run.plan(needed_first(kept, volumes, steps))
-    if wishes.replace and not store.is_on:
-        raise CountersignError(
-            "--replace needs the history, which keeps what it replaces. This cluster has none."
-        )
+    for name in wishes.without:
+        if not any(is_called(name, each.place) for each in steps):
+            raise CountersignError(
+                f"--except {name!a} matches none of the selected objects. Nothing was changed."
+            )
+    steps = [
+        each for each in steps if not any(is_called(name, each.place) for name in wishes.without)
+    ]
     if record:  # 3
         terminal.say(bold(f"Bring back {record.words}"))
         terminal.facts(_facts(record, steps, deleted(record, volumes, now)))
@@ -185,52 +235,13 @@ def undo(
     )
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say("There is nothing that this command can take back.")
-        return int(any(each.action is Action.CANNOT for each in steps))
+        return report(terminal, run, steps, steps, set(), None)
     if not wishes.yes:
         agree(terminal, "Bring it back?" if record else "Take it back?", "--yes")
     if not wishes.privileged:
         _ask_about_power(cluster, terminal, steps, signed)
-    if not run.carry_out(steps, signed):  # 4
-        terminal.say(
-            yellow("Not all of it is back. Mend the causes, then run the same line again.")
-        )
-        return 1
-    terminal.say(
-        green(
-            f"{record.words[:1].upper()}{record.words[1:]} is back."
-            if record
-            else "It is taken back."
-        )
-    )
-    if record and _not_copied(record):
-        terminal.say(
-            "Now create the objects again that were not kept (see above). Pods wait for their Secrets."
-        )
-    return 0
-
-
-def _chosen(store: Store, choice: Choice) -> list[Change]:
-    """The name of an object alone means its latest change."""
-    entries = sorted(
-        (each for each in store.chosen(choice) if each.by or choice.names), key=lambda each: each.at
-    )
-    if choice.names and not (choice.by or choice.since):
-        entries = list(
-            {
-                (name, each.place.kind): each
-                for each in entries
-                for name in choice.names
-                if choice.calls(name, each)
-            }.values()
-        )
-    # What `undo` itself did, and people, only if they are named.
-    elif not (choice.by or choice.names):
-        entries = [each for each in entries if each.agents]
-    return store.opened(entries)
-
-
-def _not_copied(record: Record) -> Sequence[str]:
-    return () if record.signed else items(record.told, "notCopied")
+    failed = run.carry_out(steps, signed)  # 4
+    return report(terminal, run, steps, run.read_back(steps), failed, record)
 
 
 def _facts(
@@ -263,13 +274,24 @@ def _facts(
             *([counted] if counted else []),
         ],
     )
-    yield "Not kept", [red(each) for each in _not_copied(record)]
+    yield "Not kept", [red(each) for each in not_copied(record)]
     yield "Kept until", [text(record.told, "until")]
 
 
 def _note(step: Step) -> str:
+    is_old_value = step.place.kind == "secrets" and step.action in (
+        Action.CHANGE_BACK,
+        Action.REPLACE,
+    )
     return "; ".join(
-        filter(None, (step.note, grants(step.wanted) if step.action in WRITING else ""))
+        filter(
+            None,
+            (
+                "puts back the Secret's old value" if is_old_value else "",
+                step.note,
+                grants(step.wanted) if step.action in WRITING else "",
+            ),
+        )
     )
 
 
@@ -285,17 +307,23 @@ def _show(terminal: Terminal, steps: Sequence[Step]) -> None:
     ]
     if rows:
         terminal.table(("STEP", "OBJECT", "NOTE"), rows)
+        terminal.say(f"Objects: {len(rows)}.")
 
 
 def _ask_about_power(
     cluster: Cluster, terminal: Terminal, steps: Sequence[Step], signed: Sequence[Record]
 ) -> None:
     """Raises CountersignError unless the person agrees."""
+    from countersign.history.inventory import is_vouched, parse_inventory  # noqa: PLC0415  # the plugin starts faster without it
+
     # A record's own copies have no username: the operator wrote them.
+    seen = [each for record in signed for each in parse_inventory(record.inventory)]
     shown = [
         each
         for each in steps
-        if each.action in WRITING and any(change.entry.username for change in each.changes)
+        if each.action in WRITING
+        and any(change.entry.username for change in each.changes)
+        and not (each.action is Action.BRING_BACK and is_vouched(seen, each.place, each.wanted))
     ]
     if not shown:
         return
