@@ -3,6 +3,7 @@ no wildcard to anybody.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -254,6 +255,7 @@ def test_the_operator_changes_its_own_guards_and_no_others(
         (guard.collection, guard.name)
         for guard in (
             *wanted,
+            *guards(replace(site, mutating=False), identities[:1], [environment]),
             *stand_ins(wanted[-1]),
             *stand_ins(guards(site, identities[:1], [])[-1]),
         )

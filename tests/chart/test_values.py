@@ -18,8 +18,8 @@ PEM = "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n"
 WRONG: list[tuple[str, object, str]] = [
     ("clusterName", "prod\nstatement: x", "value must be 'letters, digits, "),
     ("clusterName", "x" * 64, "value must be .* 63 at the most"),
-    ("clusterName", 123456789012, "use --set-string"),
-    ("image/tag", 5060547, "use --set-string"),
+    ("clusterName", 123456789012, "value must be .* use --set-string"),
+    ("image/tag", 5060547, "value must be .* use --set-string"),
     ("requestTTL", "1.5h", "value must be 'whole days, hours, minutes or seconds"),
     ("requestTTL", "0s", "value must be .* more than none"),
     ("staleAfter", "0s", "value must be .* more than none"),

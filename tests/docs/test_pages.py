@@ -36,7 +36,7 @@ _PARSERS = {
 _VALUES: Mapping[str, Any] = yaml.load(
     (ROOT / "charts/countersign/values.yaml").read_text(), yaml.CSafeLoader
 )
-_TARGETS = set(re.findall(r"^([a-z0-9]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+_TARGETS = set(re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
 _PATHS = re.compile(r"\A(?:charts|controller|deploy|docs|tests|\.ci|\.github)/[\w./-]*\Z")
 
 

@@ -42,7 +42,7 @@ def wrong(request, story, monkeypatch):
     )
     base.watches = operator.watches = HandWatches(story.world)
     base.statuses = operator.statuses
-    operator.lifecycle, _, operator.keeping, _ = operator_parts._change_requests(
+    _, operator.lifecycle, _, operator.keeping, *_ = operator_parts._change_requests(
         base, SimpleNamespace(site=None)
     )
     return operator

@@ -198,10 +198,11 @@ class TestLaundering:
         assert refusals(ALL, Ask(KIRO, "CREATE", "namespaces", object=other))
         assert refusals(ALL, Ask(ALICE, "CREATE", "namespaces", object=own))
 
-    def test_where_nothing_sets_created_by_nobody_brings_it(self):
+    def test_without_the_mutating_policy_only_the_true_creator_is_accepted(self):
         older = guards(Site("u", "countersign", "", b"", mutating=False), IDENTITIES, (DEFAULT,))
         own = namespace(annotations={ANNOTATION_CREATED_BY: KIRO})
-        assert refusals(older, Ask(KIRO, "CREATE", "namespaces", object=own))
+        assert refusals(older, Ask(KIRO, "CREATE", "namespaces", object=own)) == []
+        assert refusals(older, Ask(ALICE, "CREATE", "namespaces", object=own))
 
 
 REQUEST_SPEC = {"requester": {"username": KIRO}}

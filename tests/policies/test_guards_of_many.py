@@ -40,11 +40,12 @@ def test_a_condition_about_very_many_environments_is_wider_never_narrower():
     The webhook judges each request by itself anyway.
     """
     found = configuration(guards(SITE, IDENTITIES, MANY))
-    assert all(
-        len(each["expression"]) < 20_000
-        for entry in found.body["webhooks"]
-        for each in entry["matchConditions"]
+    many, one = (
+        {each["expression"] for entry in made.body["webhooks"] for each in entry["matchConditions"]}
+        for made in (found, configuration(guards(SITE, IDENTITIES, MANY[:1])))
     )
+    assert max(map(len, many - one)) < 20_000
+    assert max(map(len, many)) < 25_000, "the agent rules, which environments do not lengthen"
 
     def relabelled(user, after):
         return reached(
