@@ -173,3 +173,11 @@ def test_an_undo_has_no_controller_delete_data(resource, old, new):
     )
     step = step_for([Change(entry, {"fields": changed(old, new)})], new)
     assert (step.action, "could delete" in step.note) == (Action.CANNOT, True)
+
+
+def test_an_earlier_object_of_the_agent_hides_no_change_of_its_successor(kept):
+    kept.create(by=KIRO)
+    kept.delete()
+    kept.create(data={"a": "1"})
+    kept.change(a="2")
+    assert (kept.step().action, kept.step().wanted["data"]) == (Action.CHANGE_BACK, {"a": "1"})

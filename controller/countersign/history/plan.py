@@ -127,7 +127,9 @@ class _Rewind:
         self.lost = ""
         self._oldest: dict[str, JsonObject] = {}
         self._failed: set[str] = set()
-        self.above: Json = {}  # the live object, rewound to its creation
+        # The live object with only its own changes reverted, once an earlier one comes into view.
+        self.above: Json | None = None
+        self.open_above: list[str] = []
 
     def back(self, change: Change) -> int:
         """Returns how many fields it took back."""
@@ -155,7 +157,8 @@ class _Rewind:
                     self._failed.add(name)
         # Or else somebody else made it again in between, and theirs is newer.
         elif not (self.was_deleted and self.state):
-            self.above = self.above if self.was_deleted else self.state
+            if self.above is None:
+                self.above, self.open_above = self.state, self.open_fields()
             self._failed.clear()
             self.state, self.lost, self.was_deleted = (
                 deepcopy(dict(mapping(change.body, "object"))),
@@ -185,13 +188,15 @@ def step_for(
     for change in reversed(made):
         rewind.back(change)
     fields, wanted = rewind.open_fields(), rewind.state
+    if rewind.above and not (wanted or rewind.was_deleted):  # an earlier one came and went
+        fields, wanted = rewind.open_above, rewind.above
     left = f"changed since, and left: {listed(fields, _NAMED)}" if fields else ""
     action, note = Action.NOTHING, ""
     if rewind.was_deleted:
         action, note = _after_deletion(place, rewind, live, replace=replace)
         if action is Action.DIFFERS:
             left = f"another object has its name, and differs in {note}. --replace saves and replaces it"
-        if action is not Action.REPLACE and live and rewind.above not in ({}, live):
+        if action is not Action.REPLACE and rewind.above and rewind.above != live:
             wanted = rewind.above
             action, note = _after_updates(place, wanted, live)
     elif rewind.is_new:
@@ -200,7 +205,7 @@ def step_for(
     elif not live:
         if made and made[0].entry.operation == UPDATE and made[-1].entry.operation != DELETE:
             left = "somebody has deleted it since"
-    elif wanted:  # otherwise it was created and deleted, and the live object is somebody else's
+    elif wanted:
         action, note = _after_updates(place, wanted, live)
         left = "; ".join(filter(None, (left, rewind.lost)))
         if rewind.lost and action is Action.NOTHING:
