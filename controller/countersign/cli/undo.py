@@ -28,7 +28,6 @@ from countersign.cli.kept_records import (
     volumes_in_words,
     volumes_of,
 )
-from countersign.cli.suspended_agents import active_agent_hints
 from countersign.cli.undo_claims import needed_first
 from countersign.cli.undo_report import not_copied, report
 from countersign.cli.undo_run import Run, Wishes, agree, wait_for_the_end
@@ -115,6 +114,8 @@ def undo_command(arguments: Sequence[str]) -> int:
         if not any(choice):
             show_kept(cluster, terminal, now)
             return 0
+        from countersign.cli.suspended_agents import active_agent_hints  # noqa: PLC0415  # the plugin starts faster without it
+
         for hint in active_agent_hints(cluster, choice.by) if choice.by else ():
             terminal.say(hint)
         return undo(cluster, terminal, choice, now, wishes)
