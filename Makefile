@@ -130,7 +130,7 @@ chaos: venv ## What breaks costs agents a retry and people nothing: kind, 3 node
 test: lint types imports unit essential ## What a contributor runs: lint, types, unit tests, and on a real API server the main job and the chief attacks
 
 essential: control-plane ## Of `make test`, the part on a cluster: tests/essential.txt
-	$(CLUSTERS) $$(grep -v '^#' tests/essential.txt)
+	NIGHTLY= $(CLUSTERS) $$(grep -v '^#' tests/essential.txt)
 
 test-all: SECONDS := 20
 test-all: lint types imports unit fuzz control-plane ## Everything that needs no Docker

@@ -77,6 +77,8 @@ def pytest_collection_modifyitems(config, items):
 def is_selected(item):
     if any(kind != KIND and item.get_closest_marker(f"{kind}_only") for kind in ("local", "kind")):
         return False
+    if not all(os.environ.get(each.args[0]) for each in item.iter_markers("needs_variable")):
+        return False
     marks = list(item.iter_markers_with_node("nightly"))
     # The last is the file's, if that is marked as a whole.
     if marks and not is_tonight(marks[-1][0].nodeid, NIGHTLY):

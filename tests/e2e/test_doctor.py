@@ -37,7 +37,7 @@ def test_report_says_the_same_from_the_cluster_and_from_the_log(cluster, tmp_pat
         cluster.delete_namespace("kiro", cluster.namespace("reported")).held()
     cluster.collect_logs()
     (tmp_path / "decisions.jsonl").write_text(
-        "".join(f"{json.dumps(record)}\n" for record in cluster.decisions())
+        "".join(f"{json.dumps(record)}\n" for record in cluster.records())
     )
     admin = Person.at(cluster.paths, "admin", tmp_path)
     for command in (

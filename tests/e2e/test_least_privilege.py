@@ -73,6 +73,13 @@ SELDOM = {
             for verb in ("get", "create", "update")
         },
         ("create", "events."): "the audit log leaves Events out",
+        **{
+            (
+                verb,
+                f"mutatingwebhookconfigurations.{ADMISSION}",
+            ): "the labelling webhook, below 1.36"
+            for verb in ("get", "create", "patch", "delete")
+        },
         ("patch", "namespaces."): "an environment holds more than agents",
         **{
             (verb, f"{kind}.{FLOWS}"): "the jail, where it is chosen"

@@ -17,7 +17,7 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import claim, manifest
 from tests.e2e import _flux
 
-pytestmark = pytest.mark.skipif(not _flux.PROGRAM, reason="KUSTOMIZE_CONTROLLER is not set")
+pytestmark = pytest.mark.needs_variable("KUSTOMIZE_CONTROLLER")
 EMPTY = {"spec": {"path": "./empty"}}
 
 

@@ -189,7 +189,7 @@ def test_the_audit_log_says_who_and_why(cluster):
         if f".{OURS}/" in key
     }
     assert annotations.pop("log").rpartition(":")[2] in {
-        record["hash"] for record in cluster.decisions()
+        record["hash"] for record in cluster.records()
     }
     assert annotations == {
         "decision": "refuse",

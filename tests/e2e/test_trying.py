@@ -86,7 +86,7 @@ def test_a_truncated_log_shows_against_its_witnesses(cluster, tmp_path, capsys, 
     witnesses.write_text(
         requests if source == "change requests" else cluster.paths.audit_log.read_text()
     )
-    records = cluster.decisions()
+    records = cluster.records()
     log.write_text("".join(f"{json.dumps(record)}\n" for record in records))
     command = ["--rotated", "--against", str(witnesses), str(log)]
     assert verify_command(command) == 0, capsys.readouterr().err

@@ -138,7 +138,8 @@ def check(model):
     assert (model.state(), model.replicas()) == (before, replicas), (said, reversal)
 
 
-def test_undo_agrees_with_what_the_api_server_stored(cluster):
+def test_undo_agrees_with_what_the_api_server_stored(cluster, monkeypatch):
+    monkeypatch.setenv("PATH", str(cluster.paths.state / "bin"), prepend=os.pathsep)
     writers = {
         "agent": "kiro",
         "person": "admin",
