@@ -21,7 +21,7 @@ def test_commands_come_next_that_register_two_reviewers(
     notes = chart.notes()
     first, *rest = notes.splitlines()
     assert first.startswith(
-        "Countersign 0.1.0 is installed on prod-eu-1. Agents that you register delete nothing"
+        "Countersign 0.1.0 is installed on prod-eu-1. Once `doctor` has proven it, agents that you register"
     )
     assert "until a second human has signed" in first
     commands = [
