@@ -138,6 +138,22 @@ def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -
     )
 
 
+def wait_labelled(agent: Api) -> None:
+    """Until an agent's objects get their label, which may begin a second after the denials.
+
+    Raises:
+        StartFailed
+    """
+    probe = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "label-probe"}}
+
+    def obstacle() -> str:
+        answer = agent.request("POST", path("namespaces"), probe, {"dryRun": "All"})
+        labels = answer.body["metadata"].get("labels", {}) if answer.ok else {}
+        return "" if "kube-countersign.dev/agent" in labels else f"a dry run got {answer}"
+
+    waiting.until_nothing(obstacle, f"the objects of {agent.user} were to be labelled")
+
+
 def wait_held(agent: Api, role: str | None) -> None:
     """Until a new agent's deletions are held back, which takes the operator and the API server a
     second.

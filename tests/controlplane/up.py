@@ -80,6 +80,7 @@ def _install(
         for name in AGENT_ROLES:
             with Api(kubeconfig.load(layout.user(name))) as agent:
                 chart.wait_in_force(admin, agent)
+                chart.wait_labelled(agent)
 
 
 def down(layout: Layout, progress: Progress) -> None:

@@ -7,6 +7,7 @@ What the older version does not serve, it refuses, newer CEL too (KEP-4330). The
 
 import json
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -122,12 +123,16 @@ def test_3_an_upgrade_switches_to_the_policy_without_a_gap(own):
     agent, namespace = own.api_as("rogue"), own.namespace()
     deployments = path("deployments", namespace=namespace)
     agent.create(deployments, deployment("before"))
-    with own.operator_paused():
-        emulate(own, NEWEST)
-        own.restart_api_server()
-        assert version(own) == NEWEST
-        waiting.until(lambda: marks(own, "restarted"), "the webhook was to answer again")
-    labelled_until(own, lambda: not own.api.exists(WEBHOOK), "the webhook was to go")
+    own.stop_operator()
+    emulate(own, NEWEST)
+    own.restart_api_server()
+    assert version(own) == NEWEST
+    waiting.until(lambda: marks(own, "restarted"), "the webhook was to answer again")
+    assert own.api.exists(WEBHOOK)
+    with ThreadPoolExecutor() as pool:
+        starting = pool.submit(own.start_operator)
+        labelled_until(own, lambda: not own.api.exists(WEBHOOK), "the webhook was to go")
+        starting.result()
     assert own.api.exists(f"{MUTATING}/countersign-label")
     holds(own)
     agent.delete(f"{deployments}/before")  # still its own work
@@ -135,6 +140,7 @@ def test_3_an_upgrade_switches_to_the_policy_without_a_gap(own):
 
 def test_4_a_rejected_policy_is_replaced_by_the_webhook(own):
     """AKS Automatic serves the API, and rejects our policy."""
+    assert selecting_by_label(own)
     url = path("clusterroles", "countersign-operator")
     role = own.api.get(url)
     for rule in role["rules"]:
@@ -146,11 +152,17 @@ def test_4_a_rejected_policy_is_replaced_by_the_webhook(own):
     own.api.delete(f"{MUTATING}/countersign-label")
     waiting.until(lambda: own.api.exists(WEBHOOK), "the webhook was to take over", timeout=60)
     waiting.until(lambda: marks(own, "fallback"), "the webhook was to set the label")
-    waiting.until(
-        lambda: AGENT not in str(own.api.list(path("validatingwebhookconfigurations"))),
-        "nothing was to select by the label",
-    )
+    waiting.until_nothing(lambda: selecting_by_label(own), "nothing was to select by the label")
     holds(own)
+
+
+def selecting_by_label(cluster):
+    return ", ".join(
+        entry["name"]
+        for configuration in cluster.api.list(path("validatingwebhookconfigurations"))
+        for entry in configuration["webhooks"]
+        if AGENT in str(entry["objectSelector"])
+    )
 
 
 def labelled_until(cluster, done, what):
