@@ -27,6 +27,7 @@ from tests.controlplane.api import Answer, Api, Json, path
 from tests.controlplane.objects import MERGE, deployment, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
+from tests.controlplane.sentinel import serves_mutating_policies
 
 REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))  # of each kind, to each control plane
 AGENTS = 20
@@ -113,7 +114,7 @@ def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane
             if not name.startswith("bare"):
                 for number in range(agents):
                     admin.create(path("agentidentities"), people.identity(f"agent-{number}"))
-            if name == _FLOOR:
+            if name == _FLOOR and serves_mutating_policies(admin):
                 admin.create(
                     path("mutatingadmissionpolicies"),
                     manifest("MutatingAdmissionPolicy", "floor", _POLICY),
@@ -122,6 +123,7 @@ def plane(name: str, progress: Progress, agents: int = AGENTS) -> Iterator[Plane
                     path("mutatingadmissionpolicybindings"),
                     manifest("MutatingAdmissionPolicyBinding", "floor", {"policyName": "floor"}),
                 )
+            if name == _FLOOR:
                 admin.create(
                     path("validatingwebhookconfigurations"),
                     manifest("ValidatingWebhookConfiguration", "floor", webhooks=[_WEBHOOK]),

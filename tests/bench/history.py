@@ -1,4 +1,4 @@
-"""`python -m tests.bench.history [latency] [memory] [day] [namespace]`: what the history costs, and
+"""`python -m tests.bench.history [latency] [memory] [day] [namespace] [undo]`: what the history costs, and
 whether a large namespace comes back.
 """
 
@@ -166,8 +166,25 @@ def namespace(cluster):
     )
 
 
+def undo(cluster):
+    """2,000 changes: ten of each of 200 ConfigMaps."""
+    name, before = cluster.namespace("bench"), {f"key{number}": "old" for number in range(10)}
+    maps = path("configmaps", namespace=name)
+    for number in range(200):
+        cluster.api.create(maps, manifest("ConfigMap", f"c{number}", data=before))
+        for key in before:
+            cluster.api_as("kiro").patch(f"{maps}/c{number}", {"data": {key: "new"}})
+    time.sleep(2)  # what is written after the answer
+    with tempfile.TemporaryDirectory() as home:
+        person, began = Person.at(cluster.paths, "alice", Path(home)), time.perf_counter()
+        ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes", timeout=900)
+    seconds = time.perf_counter() - began
+    right = sum(each["data"] == before for each in cluster.api.list(maps))
+    print(f"{ran.text.splitlines()[-1]}\n2,000 changes: {seconds:.0f} s; {right} of 200 as before")
+
+
 if __name__ == "__main__":
     with running_cluster() as running:
-        for part in (latency, day, namespace, memory):
+        for part in (latency, day, namespace, undo, memory):
             if part.__name__ in sys.argv or not sys.argv[1:]:
                 part(running)
