@@ -53,7 +53,12 @@ class Kept:
             HandClock(self.world),
             CollectorRegistry(),
             namespace="countersign",
-            is_decided=Foresight(self.story.main.outside, judge, self.story.main.review).is_decided,
+            is_decided=Foresight(
+                self.story.main.outside,
+                judge,
+                self.story.main.review,
+                secrets=options.get("contents", True),
+            ).is_decided,
             road=road,
             **options,
         )

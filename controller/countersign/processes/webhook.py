@@ -136,7 +136,9 @@ def build_webhook(settings: Settings) -> Webhook:
         clock,
         metrics.registry,
         namespace=settings.namespace,
-        is_decided=Foresight(outside, judge, Review(outside, judge, opening, door)).is_decided,
+        is_decided=Foresight(
+            outside, judge, Review(outside, judge, opening, door), secrets=settings.history_secrets
+        ).is_decided,
         road=road,
         contents=settings.history_secrets,
     )

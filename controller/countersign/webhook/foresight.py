@@ -35,7 +35,9 @@ _IN_DOUBT: Final = (Reason.UNABLE, Reason.UNKNOWN)
 
 
 class Foresight:
-    def __init__(self, outside: Outside, judge: Judge, review: Review) -> None:
+    def __init__(self, outside: Outside, judge: Judge, review: Review, *, secrets: bool) -> None:
+        """`secrets`: whether the history records the contents of Secrets."""
+        self._rows = [row for row in RULES if not (secrets and row.unkept)]
         self._outside = outside
         self._judge = judge
         self._review = review
@@ -49,7 +51,8 @@ class Foresight:
             return False
         try:
             return await self._by_validate(request) or (
-                any(row.meets(request) for row in RULES) and await self._ask(request, rules=True)
+                any(row.meets(request) for row in self._rows)
+                and await self._ask(request, rules=True)
             )
         except CountersignError:
             return False
