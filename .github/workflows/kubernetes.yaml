@@ -54,7 +54,7 @@ jobs:
           KIND_NODE_IMAGE: ${{ matrix.node }}
           TESTS: >-
             tests/e2e/test_contract.py tests/e2e/test_fail_closed.py tests/e2e/test_least_privilege.py
-            tests/e2e/test_pods.py tests/e2e/test_refusal.py tests/e2e/test_uninstall.py
+            tests/e2e/test_pods.py tests/e2e/test_denial.py tests/e2e/test_uninstall.py
       - name: Logs of the cluster
         if: failure()
         run: tail -n 200 build/logs-*/*.log

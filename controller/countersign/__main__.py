@@ -13,35 +13,35 @@ from typing import Final
 from countersign.kube.errors import CountersignError
 
 _COMMANDS: Final = {
-    "list": "countersign.cli.pending:list_command",
-    "show": "countersign.cli.show:show_command",
-    "approve": "countersign.cli.verdict:approve_command",
-    "reject": "countersign.cli.verdict:reject_command",
-    "confirm": "countersign.cli.confirm:confirm_command",
-    "delete": "countersign.cli.confirm:delete_command",
-    "page": "countersign.cli.page:page_command",
-    "doctor": "countersign.cli.doctor:doctor_command",
-    "report": "countersign.cli.report:report_command",
-    "add": "countersign.cli.add:add_command",
-    "protect": "countersign.cli.protect:protect_command",
-    "run": "countersign.cli.run:run_command",
-    "autorun": "countersign.cli.autorun:autorun_command",
-    "agent-login": "countersign.cli.autorun_login:login_command",
-    "kubeconfig": "countersign.cli.run:kubeconfig_command",
-    "wait": "countersign.cli.wait:wait_command",
-    "changes": "countersign.cli.changes:changes_command",
-    "withdraw": "countersign.cli.withdraw:withdraw_command",
-    "cloud": "countersign.cli.cloud:cloud_command",
-    "suspend": "countersign.cli.suspend:suspend_command",
-    "resume": "countersign.cli.resume:resume_command",
-    "undo": "countersign.cli.undo:undo_command",
-    "discard": "countersign.cli.discard:discard_command",
-    "log": "countersign.cli.log:log_command",
-    "posture": "countersign.cli.posture:posture_command",
-    "selftest": "countersign.cli.selftest:selftest_command",
-    "webhook": "countersign.cli.processes:webhook_command",
-    "operator": "countersign.cli.processes:operator_command",
-    "serve-page": "countersign.cli.processes:page_command",
+    "list": "countersign.cli.commands.list:list_command",
+    "show": "countersign.cli.commands.show:show_command",
+    "approve": "countersign.cli.commands.approve:approve_command",
+    "reject": "countersign.cli.commands.approve:reject_command",
+    "confirm": "countersign.cli.commands.confirm:confirm_command",
+    "delete": "countersign.cli.commands.confirm:delete_command",
+    "page": "countersign.features.web_ui.command:page_command",
+    "doctor": "countersign.cli.commands.doctor:doctor_command",
+    "report": "countersign.cli.commands.report:report_command",
+    "add": "countersign.cli.commands.add:add_command",
+    "protect": "countersign.cli.commands.protect:protect_command",
+    "run": "countersign.cli.commands.run:run_command",
+    "autorun": "countersign.features.autorun.command:autorun_command",
+    "agent-login": "countersign.features.autorun.login:login_command",
+    "kubeconfig": "countersign.cli.commands.run:kubeconfig_command",
+    "wait": "countersign.cli.commands.wait:wait_command",
+    "changes": "countersign.features.undo.cli.changes:changes_command",
+    "withdraw": "countersign.cli.commands.withdraw:withdraw_command",
+    "cloud": "countersign.features.cloud.command:cloud_command",
+    "suspend": "countersign.cli.commands.suspend:suspend_command",
+    "resume": "countersign.cli.commands.resume:resume_command",
+    "undo": "countersign.features.undo.cli.undo:undo_command",
+    "discard": "countersign.features.undo.cli.discard:discard_command",
+    "log": "countersign.cli.commands.log:log_command",
+    "posture": "countersign.features.posture.command:posture_command",
+    "selftest": "countersign.app.selftest:selftest_command",
+    "webhook": "countersign.app.commands:webhook_command",
+    "operator": "countersign.app.commands:operator_command",
+    "serve-page": "countersign.app.commands:page_command",
 }
 """The module and function of each command.
 
@@ -141,7 +141,7 @@ def _main(arguments: Sequence[str] | None) -> int:
     if name not in _COMMANDS:
         from difflib import get_close_matches  # noqa: PLC0415  # nothing else needs it
 
-        from countersign.workstation.program_name import program  # noqa: PLC0415  # as above
+        from countersign.cli.program_name import program  # noqa: PLC0415  # as above
 
         meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, _COMMANDS, 1))
         print(
@@ -150,7 +150,7 @@ def _main(arguments: Sequence[str] | None) -> int:
         )
         return _UNUSABLE
     if name in _PARTS and (not given or given[0] not in _PARTS[name]):
-        from countersign.workstation.arguments import parts_parser  # noqa: PLC0415  # as above
+        from countersign.cli.arguments import parts_parser  # noqa: PLC0415  # as above
 
         # This prints the help or an error, and exits.
         parts_parser(name, _described()[name], _PARTS[name]).parse_args(given[:1])
@@ -159,7 +159,7 @@ def _main(arguments: Sequence[str] | None) -> int:
 
 def complete() -> int:
     """`kubectl_complete-countersign`, which kubectl runs for its completion."""
-    from countersign.cli.completion import complete_words  # noqa: PLC0415  # only this command needs it
+    from countersign.cli.commands.completion import complete_words  # noqa: PLC0415  # only this command needs it
 
     return complete_words(sys.argv[1:], _described())
 
@@ -178,7 +178,7 @@ def _run(name: str, arguments: Sequence[str]) -> int:
         module, _, function = _COMMANDS[name].partition(":")
         status: int = getattr(import_module(module), function)(arguments)
     except CountersignError as error:
-        from countersign.workstation.terminal import complain  # noqa: PLC0415  # as above
+        from countersign.cli.terminal import complain  # noqa: PLC0415  # as above
 
         complain(error)
         return 1
@@ -205,14 +205,14 @@ def _warn_of_lost_logins() -> None:
     with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # pathlib takes 10 ms to load
         written = {file.name: file.stat().st_mtime for file in files}
     if "login.sh" in written or written.get("kubeconfig", 0) > written.get("autorun.json", 0):
-        from countersign.workstation.autorun.tool_logins import warnings  # noqa: PLC0415  # as above
+        from countersign.features.autorun.tool_identities import warnings  # noqa: PLC0415  # as above
 
         for warning in warnings():
             print(f"Warning: {warning}", file=sys.stderr)
 
 
 def _usage() -> str:
-    from countersign.workstation.program_name import program  # noqa: PLC0415  # as above
+    from countersign.cli.program_name import program  # noqa: PLC0415  # as above
 
     return _USAGE.format(program=program())
 

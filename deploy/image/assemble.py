@@ -29,7 +29,7 @@ _APP = Path("app")
 _USERS = "root:x:0:0:root:/:/sbin/nologin\nnonroot:x:65532:65532:nonroot:/:/sbin/nologin\n"
 _GROUPS = "root:x:0:\nnonroot:x:65532:\n"
 LOADS = """\
-import countersign.processes.webhook, countersign.processes.operator, countersign.cli.log, countersign.cli.selftest, apprise
+import countersign.app.webhook, countersign.app.operator, countersign.cli.commands.log, countersign.app.selftest, apprise
 assert apprise.Apprise().add("json://localhost"), "apprise finds none of its services"
 """
 """What the image's commands import: a library that is missing shows when the image is built."""

@@ -888,7 +888,7 @@ aggregationRule:
   clusterRoleSelectors:
   - matchLabels: {kube-countersign.dev/aggregate-to-webhook: "true"}
 ---
-# Kinds that own data, wherever they are installed (controller/countersign/resources/data_owners.py).
+# Kinds that own data, wherever they are installed (controller/countersign/api/data_owners.py).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

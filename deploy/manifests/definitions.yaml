@@ -1,6 +1,6 @@
 # Generated from charts/countersign by `make generate`; do not change it here.
 ---
-# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.
+# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -280,7 +280,7 @@ spec:
   conversion:
     strategy: None
 ---
-# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.
+# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -476,7 +476,7 @@ spec:
   conversion:
     strategy: None
 ---
-# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.
+# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -971,7 +971,7 @@ spec:
   conversion:
     strategy: None
 ---
-# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.
+# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -1552,7 +1552,7 @@ spec:
   conversion:
     strategy: None
 ---
-# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.
+# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

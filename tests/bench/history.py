@@ -11,8 +11,8 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from countersign.history.entry import parse_entry
-from countersign.history.room import pool_of, weight
+from countersign.features.undo.history.entry import parse_entry
+from countersign.features.undo.history.eviction import pool_of, weight
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import running_cluster

@@ -20,7 +20,7 @@ import uvloop
 
 from countersign.http.server import Server
 from countersign.webhook.app import application
-from countersign.webhook.webhook_metrics import PrometheusMetrics
+from countersign.webhook.metrics import PrometheusMetrics
 from tests.bench.world import SIZES, review
 
 _UID = re.compile(rb'"uid":"[^"]*"')

@@ -12,24 +12,24 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from countersign.audit.decision_log import StreamDecisionLog
-from countersign.cluster_state.views import Look, Question
+from countersign.api.types import Losses, Requester, Target
+from countersign.api.v1alpha1 import render_change_request
+from countersign.cache.views import Look, Question
 from countersign.decision.limits import Bounds
-from countersign.escalation.posture.ask_authorizers import ApiAccess
-from countersign.escalation.posture.stronger_accounts import LiveStrengths
+from countersign.decision_log.writer import StreamDecisionLog
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
-from countersign.resources.schema import render_change_request
-from countersign.resources.types import Losses, Requester, Target
+from countersign.rbac.access_review import ApiAccess
+from countersign.rbac.privileged_cache import LiveStrengths
 from countersign.signatures.statement import names_of
-from countersign.webhook.api_requests import ApiRequests
-from countersign.webhook.door import Door
+from countersign.webhook.agent_rules import Door
+from countersign.webhook.change_request_client import ApiRequests
+from countersign.webhook.change_requests import Opening
+from countersign.webhook.dependencies import Outside
 from countersign.webhook.evaluate import Judge, Terms
-from countersign.webhook.open_change_request import Opening
-from countersign.webhook.outside import Outside
+from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.pipeline import Review
-from countersign.webhook.webhook_metrics import PrometheusMetrics
+from countersign.webhook.review import Review
 from tests.support.objects import HOUR, change_request
 from tests.support.replicas import WorldRights
 from tests.support.world import Json, Memory, MemoryApi, World, path_of

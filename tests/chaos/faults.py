@@ -7,7 +7,7 @@ from functools import partial
 
 import httpx
 
-from countersign.resources.names import DOOR
+from countersign.api.names import DOOR
 from tests.chaos import earlier
 from tests.chaos.nodes import Nodes, conditions
 from tests.controlplane import chart, waiting

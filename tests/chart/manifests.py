@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import yaml
 
-from countersign.resources import crds
+from countersign.api import crds
 from tests.chart.rendering import CHART, NAMESPACE, Chart
 from tests.controlplane import binaries
 from tests.controlplane.paths import ROOT
@@ -27,7 +27,7 @@ VARIANTS: Final[dict[str, dict[str, Any]]] = {
 }
 _MADE: Final = "# Generated from charts/countersign by `make generate`; do not change it here.\n"
 _MODELS: Final = (
-    "# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.\n"
+    "# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.\n"
 )
 _NAMESPACE: Final = f"""---
 apiVersion: v1

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from countersign.app.settings import read
 from countersign.http.server import FINISH
-from countersign.processes.settings import read
 from tests.chart.rendering import NAMED, Chart
 from tests.chart.test_processes import PROCESSES, container, of_both, pod
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from countersign.resources.schema import parse_environment
-from countersign.resources.types import ApprovalRules, Mode, Protect, ProtectFrom, Registration
+from countersign.api.types import ApprovalRules, Mode, Protect, ProtectFrom, Registration
+from countersign.api.v1alpha1 import parse_environment
 from tests.chart.rendering import NAMED, Chart
 
 

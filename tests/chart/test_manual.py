@@ -13,7 +13,7 @@ from pathlib import Path
 
 import yaml
 
-from countersign.resources import names
+from countersign.api import names
 from tests.chart.rendering import CHART, IMAGE, Chart
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import page

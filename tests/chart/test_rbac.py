@@ -9,15 +9,9 @@ from typing import Any
 
 import pytest
 
-from countersign.escalation.posture.bypasses import BYPASSES
-from countersign.escalation.posture.rbac import reaches
-from countersign.escalation.posture.rbac_objects import parse_role
-from countersign.operator.guards import guards
-from countersign.policies.objects import Site
-from countersign.policies.shards import MAX_SHARDS
-from countersign.resources.data_owners import DATA_OWNERS
-from countersign.resources.guarded_kinds import DELETIONS, GuardedKind
-from countersign.resources.types import (
+from countersign.api.data_owners import DATA_OWNERS
+from countersign.api.protected_kinds import DELETIONS, GuardedKind
+from countersign.api.types import (
     AgentIdentity,
     Meta,
     Profile,
@@ -28,11 +22,17 @@ from countersign.resources.types import (
     SubjectKind,
     Suspension,
 )
-from countersign.tampering.stand_in import stand_ins
+from countersign.operator.protection.compile import guards
+from countersign.policies.objects import Site
+from countersign.policies.self_protection.fallback import stand_ins
+from countersign.policies.shards import MAX_SHARDS
+from countersign.rbac.bypasses import BYPASSES
+from countersign.rbac.evaluate import reaches
+from countersign.rbac.objects import parse_role
 from tests.chart.rendering import NAMESPACE, Chart
 from tests.support.cloud import DEPLOYER
 from tests.support.objects import KIRO, NOW
-from tests.support.rights import rights
+from tests.support.permissions import rights
 
 OURS = {"agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals"}
 READS = {"get", "list", "watch"}

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from countersign.operator.guards import guards
+from countersign.api.types import Profile, ProtectFrom
+from countersign.operator.protection.compile import guards
 from countersign.policies.objects import Site
-from countersign.resources.types import Profile, ProtectFrom
 from tests.chart.make_schemas import custom
 from tests.chart.rendering import CHART, NAMED, OUT_OF_CLUSTER, Chart
 from tests.chart.schemas import FOLDER, VERSIONS, Json, faults

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from countersign.cli.selftest import AGENT_ACCOUNT, NAME
+from countersign.app.selftest import AGENT_ACCOUNT, NAME
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
 from tests.chart.test_rbac import grants
 

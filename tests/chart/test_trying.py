@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 import yaml
 
+from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom, SubjectKind
+from countersign.api.v1alpha1 import parse_environment
 from countersign.decision.identify import matches
 from countersign.decision.request import UserInfo
-from countersign.resources.schema import parse_environment
-from countersign.resources.types import Mode, ProtectedEnvironment, ProtectFrom, SubjectKind
 from tests.chart.rendering import CHART, NAMED, Chart
 
 PRESETS: dict[str, list[dict[str, str]]] = yaml.safe_load(

@@ -10,7 +10,7 @@ import pytest
 from countersign.__main__ import _COMMANDS
 
 SLOW = (
-    "countersign.resources.types",
+    "countersign.api.types",
     "cryptography",
     "dataclasses",
     "hashlib",

@@ -19,10 +19,10 @@ from typing import Any, Final, TypeAlias
 import yaml
 
 from countersign import __main__ as program
-from countersign.cli.doctor import Finding
-from countersign.decision.answer import Reason
-from countersign.processes import settings
-from countersign.resources import crds, names
+from countersign.api import crds, names
+from countersign.app import settings
+from countersign.cli.commands.doctor import Finding
+from countersign.decision.response import Reason
 from tests.chart.reference import CHART, SCHEMA, resolved, written
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics

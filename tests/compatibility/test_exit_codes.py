@@ -22,7 +22,7 @@ def test_how_a_command_ends(
     def fail(_: object) -> NoReturn:
         raise raised
 
-    monkeypatch.setattr("countersign.cli.log.log_command", fail)
+    monkeypatch.setattr("countersign.cli.commands.log.log_command", fail)
     for stream in ("stdout", "stderr"):  # a closed pipe is the end of both
         monkeypatch.setattr(sys, stream, getattr(sys, stream))
     assert program.main(["log", "show"]) == code

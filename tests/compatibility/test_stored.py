@@ -16,8 +16,8 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
+from countersign.api import v1alpha1
 from countersign.decision.votes import prove
-from countersign.resources import schema
 from countersign.signatures import statement
 from tests.chart.rendering import CHART, IMAGE, Chart
 from tests.chart.schemas import VERSIONS
@@ -26,11 +26,11 @@ from tests.chart.test_schemas import all_faults
 STORED = Path(__file__).with_name("stored")
 COMMITS = [file.parent.name for file in sorted(STORED.glob("*/objects.json"))]
 PARSERS = {
-    "AgentIdentity": schema.parse_agent_identity,
-    "Reviewer": schema.parse_reviewer,
-    "ProtectedEnvironment": schema.parse_environment,
-    "ChangeRequest": schema.parse_change_request,
-    "Approval": schema.parse_approval,
+    "AgentIdentity": v1alpha1.parse_agent_identity,
+    "Reviewer": v1alpha1.parse_reviewer,
+    "ProtectedEnvironment": v1alpha1.parse_environment,
+    "ChangeRequest": v1alpha1.parse_change_request,
+    "Approval": v1alpha1.parse_approval,
 }
 VALUES = sorted(STORED.glob("*/values/*.yaml"))
 DEFAULTS = [file for file in VALUES if file.stem == "defaults"]

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from countersign.cli.history_store import Choice, Store
-from countersign.cli.kept_records import records
-from countersign.history.manifests import manifest
-from countersign.history.plan import Action, plan
-from tests.cli.keeping import KeepingCluster
+from countersign.features.undo.cli.history_reader import Choice, Store
+from countersign.features.undo.cli.retained_records import records
+from countersign.features.undo.history.manifests import manifest
+from countersign.features.undo.history.plan import Action, plan
+from tests.features.undo.cli._retained import KeepingCluster
 
 STORED = Path(__file__).with_name("stored")
 

@@ -12,7 +12,7 @@ import pytest
 from countersign.kube.api import ApiError, ConflictError, GoneError, NotFoundError
 from countersign.kube.client import KubernetesApi
 from countersign.kube.errors import UnableError, WireError
-from countersign.webhook.api_requests import ApiRequests
+from countersign.webhook.change_request_client import ApiRequests
 from tests.contract._apis import NAMESPACES, status
 from tests.contract.conftest import client_of
 from tests.support.objects import change_request

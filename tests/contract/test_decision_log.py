@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from countersign.audit.decision_log import StreamDecisionLog
-from countersign.audit.record import DecisionLog, verify
+from countersign.decision_log.record import DecisionLog, verify
+from countersign.decision_log.writer import StreamDecisionLog
 from tests.support.memory_log import MemoryDecisionLog
 from tests.support.world import HandClock
 

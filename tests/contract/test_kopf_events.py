@@ -5,7 +5,7 @@ from collections.abc import Collection
 
 import pytest
 
-from countersign.cluster_state.kopf_events import KopfEvents
+from countersign.cache.kopf_events import KopfEvents
 from countersign.kube.document import text
 from tests.support.background import running
 from tests.support.kinds import GROUP, path_of

@@ -6,13 +6,13 @@ from functools import partial
 
 import pytest
 
-from countersign.cluster_state.live_look import ApiLiveLook
-from countersign.cluster_state.views import Question
+from countersign.api.types import Target
+from countersign.api.v1alpha1 import render_change_request
+from countersign.cache.live_read import ApiLiveLook
+from countersign.cache.views import Question
 from countersign.decision.quorum import MOST_APPROVALS
 from countersign.kube.client import MOST_OBJECTS, KubernetesApi, _error, _parse
 from countersign.kube.errors import UnableError
-from countersign.resources.schema import render_change_request
-from countersign.resources.types import Target
 from countersign.signatures.statement import act_of
 from tests.contract._apis import NAMESPACES, RUBBISH, status
 from tests.support.contracts import ENVIRONMENT

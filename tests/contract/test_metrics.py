@@ -1,6 +1,6 @@
 """What a scrape of the webhook shows."""
 
-from countersign.webhook.webhook_metrics import PrometheusMetrics
+from countersign.webhook.metrics import PrometheusMetrics
 from tests.support.metrics import shown as samples
 
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.cluster_state.store import ClusterStore
+from countersign.api.types import Requester
+from countersign.api.v1alpha1 import render_change_request
+from countersign.cache.store import ClusterStore
 from countersign.decision.queues import EVERYBODY, of_identity, of_requester, queues_of
 from countersign.kube.errors import UnableError
-from countersign.resources.schema import render_change_request
-from countersign.resources.types import Requester
 from tests.support.contracts import ENVIRONMENT, IDENTITY
 from tests.support.objects import HOUR, KIRO, NOW, change_request
 from tests.support.replicas import reviewer_spec

@@ -10,12 +10,12 @@ from weakref import WeakSet
 
 import pytest
 
-from countersign.cluster_state.informer import Informer, WatchedState
-from countersign.cluster_state.store import ClusterStore
+from countersign.api.types import Cluster
+from countersign.cache.informer import Informer, WatchedState
+from countersign.cache.store import ClusterStore
 from countersign.kube.client import MOST_OBJECTS
 from countersign.kube.document import text
 from countersign.kube.errors import UnableError
-from countersign.resources.types import Cluster
 from tests.contract._apis import NAMESPACES, RUBBISH, status
 from tests.support.background import running
 from tests.support.contracts import ENVIRONMENT, Site
@@ -39,8 +39,8 @@ class Time:
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch, caplog):
-    monkeypatch.setattr("countersign.cluster_state.informer._FIRST_PAUSE", 0.02)
-    monkeypatch.setattr("countersign.cluster_state.informer._LONGEST_PAUSE", 0.05)
+    monkeypatch.setattr("countersign.cache.informer._FIRST_PAUSE", 0.02)
+    monkeypatch.setattr("countersign.cache.informer._LONGEST_PAUSE", 0.05)
     caplog.set_level(logging.CRITICAL)
 
 

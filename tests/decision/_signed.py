@@ -3,8 +3,8 @@
 from datetime import datetime
 from typing import Any
 
+from countersign.api.types import ChangeRequest
 from countersign.decision.quorum import Standing, standing
-from countersign.resources.types import ChangeRequest
 from tests.support.objects import MINUTE, NOW, change_request, environment, person, snapshot
 
 LATER = NOW + 30 * MINUTE

@@ -4,6 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.digests import digest_deleted, digest_written
+from countersign.api.protected_kinds import fixed_losses
+from countersign.api.types import Losses, Target
 from countersign.decision.classify import (
     Countersigning,
     Deletion,
@@ -15,9 +18,6 @@ from countersign.decision.classify import (
     classify,
 )
 from countersign.decision.request import Operation
-from countersign.resources.digests import digest_deleted, digest_written
-from countersign.resources.guarded_kinds import fixed_losses
-from countersign.resources.types import Losses, Target
 from tests.support.objects import KIRO, user
 from tests.support.world import World
 

@@ -7,17 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.decision.answer import Reason
-from countersign.decision.classify import Deletion
-from countersign.decision.coverage import Hold
-from countersign.decision.decide import Facts, Permit, Withhold, decide
-from countersign.decision.page_keys import Page
-from countersign.decision.quorum import Phase, check, standing
-from countersign.decision.setting_validation import check_reviewer
-from countersign.decision.votes import ApprovalRefused, Fault
-from countersign.decision.weakening import adds_confirming_keys
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import (
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
     Change,
     Losses,
     Meta,
@@ -26,6 +17,15 @@ from countersign.resources.types import (
     Reviewer,
     ReviewerKey,
 )
+from countersign.decision.classify import Deletion
+from countersign.decision.config_validation import check_reviewer
+from countersign.decision.coverage import Hold
+from countersign.decision.decide import Facts, Permit, Withhold, decide
+from countersign.decision.passkeys import Page
+from countersign.decision.quorum import Phase, check, standing
+from countersign.decision.response import Reason
+from countersign.decision.votes import ApprovalRefused, Fault
+from countersign.decision.weakening import adds_confirming_keys
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM
 from countersign.signatures.statement import render
 from tests.support.authenticator import SoftwareAuthenticator

@@ -4,11 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.decision.classify import Deletion, Relabelling
-from countersign.decision.coverage import hold, losing, matching, protects_from, signing_for
-from countersign.decision.identify import Agent, Human, Machine
-from countersign.kube.errors import UnableError
-from countersign.resources.types import (
+from countersign.api.types import (
     Change,
     GroupResource,
     Losses,
@@ -19,6 +15,10 @@ from countersign.resources.types import (
     SubjectKind,
     Target,
 )
+from countersign.decision.classify import Deletion, Relabelling
+from countersign.decision.coverage import hold, losing, matching, protects_from, signing_for
+from countersign.decision.identify import Agent, Human, Machine
+from countersign.kube.errors import UnableError
 from tests.support.objects import KIRO, account, environment, namespace, person, snapshot, user
 
 AGENTS, PEOPLE, EVERYONE = ProtectFrom.AGENTS, ProtectFrom.PEOPLE, ProtectFrom.EVERYONE

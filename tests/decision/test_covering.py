@@ -2,8 +2,8 @@
 
 from itertools import product
 
+from countersign.api.types import Requirement, Selector
 from countersign.decision.snapshot import Covering
-from countersign.resources.types import Requirement, Selector
 from tests.support.objects import environment
 
 TEAM = {"team": "shop"}

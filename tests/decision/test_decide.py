@@ -5,14 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.decision.answer import Reason
-from countersign.decision.classify import Deletion, Relabelling, Setting
-from countersign.decision.coverage import Hold
-from countersign.decision.decide import Facts, Permit, Withhold, current_round, decide, holding
-from countersign.decision.identify import Agent, Human
-from countersign.decision.request import Operation
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import (
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
     Change,
     Losses,
     Meta,
@@ -21,6 +15,12 @@ from countersign.resources.types import (
     Selector,
     Target,
 )
+from countersign.decision.classify import Deletion, Relabelling, Setting
+from countersign.decision.coverage import Hold
+from countersign.decision.decide import Facts, Permit, Withhold, current_round, decide, holding
+from countersign.decision.identify import Agent, Human
+from countersign.decision.request import Operation
+from countersign.decision.response import Reason
 from countersign.signatures.statement import act_of
 from tests.support.objects import (
     HOUR,

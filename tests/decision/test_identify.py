@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from countersign.api.types import Subject, SubjectKind
 from countersign.decision.identify import (
     BUILTIN_CONTROLLERS,
     Agent,
@@ -19,7 +20,6 @@ from countersign.decision.identify import (
     glob,
     matches,
 )
-from countersign.resources.types import Subject, SubjectKind
 from tests.support.objects import KIRO, account, identity, person, user
 
 USER, GROUP = SubjectKind.USER, SubjectKind.GROUP

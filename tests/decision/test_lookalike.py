@@ -6,13 +6,13 @@ import time
 
 import pytest
 
-from countersign.decision.lookalike import mistakable, unseen
-from countersign.decision.setting_validation import (
+from countersign.api.types import Subject, SubjectKind
+from countersign.decision.config_validation import (
     check_environment,
     check_identity,
     check_reviewer,
 )
-from countersign.resources.types import Subject, SubjectKind
+from countersign.decision.lookalike import mistakable, unseen
 from tests.support.objects import NOW, environment, identity, person, snapshot, user
 
 WORLD = snapshot(environment(), person("alice", usernames=("alice",)), person("bob"), identity())

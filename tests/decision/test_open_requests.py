@@ -2,9 +2,8 @@
 
 import pytest
 
-from countersign.decision.open_requests import why_not_needed
-from countersign.resources.names import GROUP
-from countersign.resources.types import (
+from countersign.api.names import GROUP
+from countersign.api.types import (
     Change,
     Lockdown,
     Mode,
@@ -15,6 +14,7 @@ from countersign.resources.types import (
     SubjectKind,
     Target,
 )
+from countersign.decision.open_requests import why_not_needed
 from tests.support.objects import (
     KIRO,
     NOW,

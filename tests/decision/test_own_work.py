@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.types import Change, Losses, Target
 from countersign.decision.classify import Deletion
 from countersign.decision.own_work import is_own_work, maker
-from countersign.resources.types import Change, Losses, Target
 from tests.support.objects import HOUR, KIRO, NOW, environment, snapshot
 
 NOTE = {"kube-countersign.dev/created-by": KIRO}

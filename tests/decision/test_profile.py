@@ -2,10 +2,10 @@
 
 import pytest
 
+from countersign.api.types import Change, Losses, Profile, Protect, ProtectFrom, Target
 from countersign.decision.classify import Deletion
 from countersign.decision.decide import holding
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.resources.types import Change, Losses, Profile, Protect, ProtectFrom, Target
 from tests.support.objects import KIRO, environment, namespace, snapshot, user
 
 AGENT, ALICE = Agent(KIRO, ("kiro",), ("alice",), KIRO), Human("alice@example.com", "")

@@ -8,11 +8,8 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.quorum import MOST_APPROVALS, Phase, check, tally
-from countersign.decision.votes import ApprovalRefused, Fault
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import (
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
     Approval,
     Cluster,
     Meta,
@@ -21,6 +18,9 @@ from countersign.resources.types import (
     Subject,
     SubjectKind,
 )
+from countersign.decision.identify import Agent, Human, Machine
+from countersign.decision.quorum import MOST_APPROVALS, Phase, check, tally
+from countersign.decision.votes import ApprovalRefused, Fault
 from countersign.signatures.ssh_signature import REJECT
 from tests.decision._signed import BOTH, LATER, ONE, PEOPLE, SRE, TEAMS, TWO, WEB, state
 from tests.support import sshkeygen

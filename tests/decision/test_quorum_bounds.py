@@ -7,10 +7,10 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Meta
 from countersign.decision import votes
 from countersign.decision.quorum import Phase, standing
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Meta
 from tests.support.objects import NOW, approval, change_request, key_of, person, snapshot
 
 MOST = 50

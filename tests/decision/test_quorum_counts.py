@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Losses, Requester
 from countersign.decision.identify import Human
 from countersign.decision.quorum import Phase, standing, tally
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Losses, Requester
 from tests.decision._signed import BOTH, LATER, ONE, PEOPLE, SRE, TEAMS, TWO, WEB, state
 from tests.support.objects import (
     HOUR,

@@ -2,9 +2,9 @@
 
 import pytest
 
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Registration
 from countersign.decision.registration import registration_is_closed
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Registration
 from tests.support.objects import NOW, approval, change_request, environment, person, snapshot
 
 ONE, TWO = change_request(), change_request(required=2)

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Meta, Target
 from countersign.decision.quorum import Phase, check
 from countersign.decision.votes import ApprovalRefused
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Meta, Target
 from countersign.signatures.ssh_signature import APPROVE, APPROVE_LIST, REJECT_LIST
 from countersign.signatures.statement_list import line_of, render_list
 from tests.decision._signed import LATER, ONE, state

@@ -10,17 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from countersign.decision.identify import matches
-from countersign.decision.request import UserInfo
-from countersign.decision.weakening import (
-    covers,
-    frees_a_sponsor,
-    of_environment,
-    of_identity,
-    of_reviewer,
-    widens,
-)
-from countersign.resources.types import (
+from countersign.api.types import (
     ApprovalRules,
     GroupResource,
     Mode,
@@ -33,6 +23,16 @@ from countersign.resources.types import (
     Selector,
     Subject,
     SubjectKind,
+)
+from countersign.decision.identify import matches
+from countersign.decision.request import UserInfo
+from countersign.decision.weakening import (
+    covers,
+    frees_a_sponsor,
+    of_environment,
+    of_identity,
+    of_reviewer,
+    widens,
 )
 from tests.support.cloud import DEPLOYER
 from tests.support.objects import HOUR, NOW, account, environment, identity, key_of, person

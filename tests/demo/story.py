@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from countersign.api.names import LABEL_AGENT
 from countersign.kube.clock import SystemClock
-from countersign.resources.names import LABEL_AGENT
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.people import APPROVE
 from tests.demo.person import Person

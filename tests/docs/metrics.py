@@ -12,9 +12,9 @@ import certifi
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
-from countersign.alerts.operator_metrics import OperatorMetrics
-from countersign.processes.settings import read
-from countersign.processes.webhook import build_webhook
+from countersign.app.settings import read
+from countersign.app.webhook import build_webhook
+from countersign.operator.metrics import OperatorMetrics
 
 # Nothing is asked of this server; any authority will do.
 _ENVIRONMENT = {

@@ -13,11 +13,11 @@ from typing import Any
 
 import yaml
 
-from countersign.escalation.posture.bypasses import BYPASSES, Bypass, Refused
-from countersign.resources.data_owners import DATA_OWNERS, DEPLOYERS, NAMESPACE_FOUNDERS
-from countersign.resources.guarded_kinds import DELETIONS, RUNNING, SHARED
-from countersign.resources.types import GroupResource
-from countersign.rules.table import RULES
+from countersign.agent_rules.table import RULES
+from countersign.api.data_owners import DATA_OWNERS, DEPLOYERS, NAMESPACE_FOUNDERS
+from countersign.api.protected_kinds import DELETIONS, RUNNING, SHARED
+from countersign.api.types import GroupResource
+from countersign.rbac.bypasses import BYPASSES, Bypass, Refused
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics, refusals
 from tests.docs.pages import anchor

@@ -12,21 +12,21 @@ from types import ModuleType
 
 import yaml
 
-from countersign.decision import classify, decide, quorum, refusal, replicas, votes
+from countersign.agent_rules import accounts
+from countersign.agent_rules.table import RULES
+from countersign.api.types import Glass, Suspension
+from countersign.decision import classify, decide, denial, quorum, scale_to_zero, votes
+from countersign.decision.config_validation import check_environment
 from countersign.decision.emergency import glass_faults
+from countersign.decision.follow_up import Closed
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import Full
-from countersign.decision.road import Closed
-from countersign.decision.setting_validation import check_environment
-from countersign.escalation.authorizer.rule import Access, Deny, authorize
-from countersign.operator.guards import guards
+from countersign.features.authorizer.rule import Access, Deny, authorize
+from countersign.operator.protection.compile import guards
 from countersign.policies.objects import REVIEWS
-from countersign.resources.types import Glass, Suspension
-from countersign.rules import accounts
-from countersign.rules.table import RULES
+from countersign.policies.self_protection.fallback import stand_ins
 from countersign.signatures import ssh_signature
-from countersign.tampering.stand_in import stand_ins
-from countersign.webhook import pipeline
+from countersign.webhook import review
 from tests.policies import _hardened as hardened
 from tests.support.objects import (
     HOUR,
@@ -47,29 +47,29 @@ INDEX: dict[str, list[str]] = yaml.safe_load(
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = change_request()
-CASE = refusal.Case(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
+CASE = denial.Case(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 ANSWERS = {
-    refusal.pending: (
-        refusal.pending(CASE, REQUEST, None),
-        refusal.pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
+    denial.pending: (
+        denial.pending(CASE, REQUEST, None),
+        denial.pending(replace(CASE, who=Human("dave", "")), REQUEST, None),
     ),
-    refusal.rejected: (refusal.rejected(CASE, REQUEST, "bob rejected it", NOW),),
-    refusal.road_closed: tuple(
+    denial.rejected: (denial.rejected(CASE, REQUEST, "bob rejected it", NOW),),
+    denial.road_closed: tuple(
         map(
-            refusal.road_closed,
+            denial.road_closed,
             (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)),
         )
     ),
-    refusal.not_kept: (refusal.not_kept(CASE, REQUEST, ("pv-1",)),),
-    refusal.store_unwritable: (refusal.store_unwritable(CASE, REQUEST, "exceeded quota"),),
-    refusal.dry_run: (refusal.dry_run(CASE, 1, ""),),
-    refusal.limited: (refusal.limited(CASE, Full("kiro", 1, (REQUEST,))),),
-    refusal.locked: (refusal.locked(CASE, None),),
-    refusal.drops_claims: (refusal.drops_claims(CASE, "payments/ledger", ("data-0",)),),
-    refusal.no_target: (refusal.no_target(CASE),),
-    refusal.unable: (refusal.unable("its time was up."),),
-    refusal.invalid: (
-        refusal.invalid(
+    denial.not_kept: (denial.not_kept(CASE, REQUEST, ("pv-1",)),),
+    denial.store_unwritable: (denial.store_unwritable(CASE, REQUEST, "exceeded quota"),),
+    denial.dry_run: (denial.dry_run(CASE, 1, ""),),
+    denial.limited: (denial.limited(CASE, Full("kiro", 1, (REQUEST,))),),
+    denial.locked: (denial.locked(CASE, None),),
+    denial.drops_claims: (denial.drops_claims(CASE, "payments/ledger", ("data-0",)),),
+    denial.no_target: (denial.no_target(CASE),),
+    denial.unable: (denial.unable("its time was up."),),
+    denial.invalid: (
+        denial.invalid(
             check_environment(environment(required=9), snapshot(), closed=True, now=NOW).errors
         ),
     ),
@@ -80,11 +80,11 @@ ANSWERS = {
 def _said_by_the_webhook() -> Iterator[str]:
     yield from (answer.message for answers in ANSWERS.values() for answer in answers)
     yield from (
-        refusal.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide)
+        denial.forbidden(CASE, sentence).message for sentence in _handed_to("Withhold", decide)
     )
     yield from (
-        refusal.unknown(why).message
-        for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", pipeline))
+        denial.unknown(why).message
+        for why in (*_handed_to("Misunderstood", classify), *_handed_to("unknown", review))
     )
     yield from (row.says for row in RULES)
     returned = (
@@ -98,7 +98,7 @@ def _said_by_the_webhook() -> Iterator[str]:
 
 
 def _said_to_reviewers() -> Iterator[str]:
-    for module in (votes, quorum, replicas):
+    for module in (votes, quorum, scale_to_zero):
         yield from _handed_to("ApprovalRefused", module)
     for function in ("SignatureRefused", "_unsupported"):
         yield from _handed_to(function, ssh_signature)

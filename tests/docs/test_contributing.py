@@ -11,7 +11,7 @@ from tests.docs.pages import page
 
 [_ROW] = [block.text for block in page("CONTRIBUTING.md").blocks("python")]
 _ASK = """
-from countersign.operator.guards import guards
+from countersign.operator.protection.compile import guards
 from tests.policies._cluster import DEFAULT, IDENTITIES, SITE
 [configuration] = [each for each in guards(SITE, IDENTITIES, (DEFAULT,)) if each.kind == "ValidatingWebhookConfiguration"]
 print(sorted({kind for webhook in configuration.body["webhooks"] for rule in webhook["rules"] if "DELETE" in rule["operations"] for kind in rule["resources"]}))
@@ -24,7 +24,7 @@ def test_one_row_guards_a_kind(tmp_path: Path) -> None:
     """
     package = tmp_path / "countersign"
     shutil.copytree(ROOT / "controller/countersign", package)
-    table = package / "resources/guarded_kinds.py"
+    table = package / "api/protected_kinds.py"
     begin = "DELETIONS: Final = (\n"
     assert begin in table.read_text()
     assert "secrets" not in _asked_about(tmp_path)

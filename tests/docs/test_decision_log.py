@@ -5,8 +5,8 @@ reason.
 import json
 import re
 
-from countersign.audit.record import verify
-from countersign.decision.answer import Reason
+from countersign.decision.response import Reason
+from countersign.decision_log.record import verify
 from tests.compatibility.offered import offered
 from tests.docs.pages import page
 

@@ -13,14 +13,14 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from countersign.decision.setting_validation import (
+from countersign.api import v1alpha1 as wire
+from countersign.decision.config_validation import (
     NOTHING_FOUND,
     Findings,
     check_environment,
     check_identity,
     check_reviewer,
 )
-from countersign.resources import schema as wire
 from tests.docs.pages import page
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import NOW, key_of, snapshot, user

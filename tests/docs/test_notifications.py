@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from countersign.alerts.apprise_post import ApprisePost
+from countersign.features.notifications.apprise import ApprisePost
 from tests.docs.pages import page
 
 ADDRESSES = [

@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 import yaml
 
-from countersign.decision import refusal
+from countersign.api import v1alpha1 as wire
+from countersign.api.types import Losses, Meta, Target
+from countersign.app.settings import read
+from countersign.decision import denial
 from countersign.decision.identify import Agent
 from countersign.decision.quorum import standing
 from countersign.kube.durations import parse_duration
-from countersign.processes.settings import read
-from countersign.resources import schema as wire
-from countersign.resources.types import Losses, Meta, Target
 from tests.chart.schemas import VERSIONS, faults
 from tests.controlplane.paths import ROOT
 from tests.docs.comparing import difference
@@ -145,9 +145,13 @@ def test_our_kinds_and_roles_exist() -> None:
         )
     )
     package = ROOT / "controller/countersign"
-    secrets = ("certificates/authority.py", "certificates/validity.py", "alerts/known_addresses.py")
+    secrets = (
+        "certificates/authority.py",
+        "certificates/validity.py",
+        "features/notifications/known_addresses.py",
+    )
     guards = [*(package / "policies").rglob("*.py"), *(package / file for file in secrets)]
-    guards.append(package / "resources/suspension.py")
+    guards.append(package / "api/suspension.py")
     names |= set(
         re.findall(r'"(countersign-[a-z-]+)"', "".join(file.read_text() for file in guards))
     )
@@ -184,7 +188,7 @@ def _manifest_faults(each: Page, manifest: dict[str, Any]) -> list[str]:
             {**manifest, "metadata": {**manifest["metadata"], "uid": "u", "resourceVersion": "1"}}
         )
         return []
-    # tests/chart/test_page.py and tests/e2e/test_page.py go by these.
+    # tests/chart/test_page.py and tests/e2e/test_web_ui.py go by these.
     if each.name == "docs/page.md":
         return []
     # tests/e2e/test_gitops.py goes by it.
@@ -250,9 +254,9 @@ def test_the_picture_of_the_layers_is_the_one_that_is_checked() -> None:
 
 def _refusal(namespace: str, cluster: str, request: str) -> str:
     target = Target("", "v1", "namespaces", namespace, uid="u")
-    case = refusal.Case(Agent("kiro", ("kiro",), ("alice",), "kiro"), "DELETE", target, cluster)
+    case = denial.Case(Agent("kiro", ("kiro",), ("alice",), "kiro"), "DELETE", target, cluster)
     held = change_request(meta=Meta(request), losses=Losses(1, 1))
-    return refusal.pending(
+    return denial.pending(
         case, held, standing(held, snapshot(held, person("bob"), person("carol")), NOW)
     ).message
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 import inspect
 import re
 
-from countersign.decision import refusal
-from countersign.decision.answer import Answer
+from countersign.decision import denial
+from countersign.decision.response import Answer
 from tests.docs.pages import page
 from tests.docs.refusals import ANSWERS, INDEX, SAID, TO_REVIEWERS, says
 
@@ -30,7 +30,7 @@ about.
 def test_each_kind_of_answer_is_looked_at() -> None:
     made = {
         each
-        for _, each in inspect.getmembers(refusal, inspect.isfunction)
+        for _, each in inspect.getmembers(denial, inspect.isfunction)
         if inspect.signature(each).return_annotation is Answer
     }
     assert {each.__name__ for each in made if not each.__name__.startswith("_")} == {

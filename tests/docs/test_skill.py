@@ -6,8 +6,8 @@ import re
 
 import yaml
 
-from countersign.cli.wait import EXPIRED, REJECTED
-from countersign.resources.names import ANNOTATION_REASON
+from countersign.api.names import ANNOTATION_REASON
+from countersign.cli.commands.wait import EXPIRED, REJECTED
 from tests.controlplane.paths import ROOT
 
 _FILE = ROOT / "deploy/skills/countersign/SKILL.md"

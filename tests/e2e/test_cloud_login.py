@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from countersign.cli.cloud import Tokens
-from countersign.resources.cloud import CloudAccount
-from countersign.workstation.kubectl import Kubectl
-from countersign.workstation.terminal import Terminal
+from countersign.api.cloud import CloudAccount
+from countersign.cli.kubectl import Kubectl
+from countersign.cli.terminal import Terminal
+from countersign.features.cloud.command import Tokens
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod

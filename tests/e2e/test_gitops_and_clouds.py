@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from countersign.reviewing.change_requests import LEFT_OUT
+from countersign.presentation.change_requests import LEFT_OUT
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique

@@ -7,10 +7,10 @@ import shlex
 
 import pytest
 
+from countersign.cli import apply
+from countersign.cli.kubectl import Kubectl
+from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
-from countersign.workstation import additions
-from countersign.workstation.kubectl import Kubectl
-from countersign.workstation.terminal import Terminal
 from tests.controlplane.api import path
 from tests.controlplane.chart import CHART
 from tests.controlplane.objects import ENVIRONMENTS, environment, unique
@@ -21,14 +21,14 @@ from tests.support.authenticator import SoftwareAuthenticator
 def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, monkeypatch):
     monkeypatch.setenv("PATH", str(cluster.paths.bin), prepend=":")
     # As a later plugin, which knows the field.
-    monkeypatch.setattr(additions, "_check", lambda _: None)
+    monkeypatch.setattr(apply, "_check", lambda _: None)
     name, kubectl = unique("older"), Kubectl([f"--kubeconfig={cluster.paths.user('alice')}"])
 
     def refused():
         with pytest.raises(
             CountersignError, match=r"older Countersign, which does not know spec\.later"
         ):
-            additions.add(
+            apply.add(
                 kubectl,
                 Terminal(io.StringIO()),
                 [environment(name, name, "Agents", later=True, keepDeleted="200h")],

@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from countersign.history.entry import parse_entry
+from countersign.features.undo.history.entry import parse_entry
 from countersign.kube.document import parse
 from tests.controlplane import waiting
 from tests.controlplane.api import path

@@ -11,8 +11,8 @@ import time
 import pytest
 import yaml
 
-from countersign.cli.selftest import AGENT_ACCOUNT, NAME
-from countersign.resources.names import cluster_name
+from countersign.api.names import cluster_name
+from countersign.app.selftest import AGENT_ACCOUNT, NAME
 from tests.chart.rendering import Chart
 from tests.controlplane import chart, people, waiting
 from tests.controlplane.api import path

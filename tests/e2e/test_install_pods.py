@@ -8,8 +8,8 @@ import time
 import pytest
 import yaml
 
-from countersign.cli.selftest import NAME
-from countersign.resources.names import cluster_name
+from countersign.api.names import cluster_name
+from countersign.app.selftest import NAME
 from tests.chart.reference import CHART
 from tests.chart.rendering import IMAGE
 from tests.controlplane import chart, docker, waiting

@@ -4,7 +4,7 @@ much.
 
 import pytest
 
-from countersign.resources import guarded_kinds
+from countersign.api import protected_kinds
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
@@ -28,8 +28,8 @@ GUARDS = (*POLICY_KINDS, "mutatingadmissionpolicies", "mutatingadmissionpolicybi
 Right = tuple[str, str]
 """A verb, and a resource as `resource/subresource.group`."""
 
-RUNNING = [str(kind) if kind.group else f"{kind.resource}." for kind in guarded_kinds.RUNNING]
-SHARED = [f"{kind.resource}.{kind.group}" for kind in guarded_kinds.SHARED]
+RUNNING = [str(kind) if kind.group else f"{kind.resource}." for kind in protected_kinds.RUNNING]
+SHARED = [f"{kind.resource}.{kind.group}" for kind in protected_kinds.SHARED]
 
 SELDOM = {
     "webhook": {

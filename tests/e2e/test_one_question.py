@@ -1,6 +1,6 @@
 """One job needs one signature, and a request can be taken back."""
 
-from countersign.resources.names import (
+from countersign.api.names import (
     ANNOTATION_MEANWHILE,
     ANNOTATION_REPLICAS,
     ANNOTATION_SPONSORS,

@@ -8,10 +8,10 @@ from itertools import product
 import pytest
 
 from countersign.decision.request import UserInfo
-from countersign.escalation.posture.ask_authorizers import PATH, parse_answer, render_review
-from countersign.escalation.posture.assess import account_groups
-from countersign.escalation.posture.rbac import Rbac, RbacRequest
-from countersign.escalation.posture.rbac_objects import (
+from countersign.rbac.access_review import PATH, parse_answer, render_review
+from countersign.rbac.assess import account_groups
+from countersign.rbac.evaluate import Rbac, RbacRequest
+from countersign.rbac.objects import (
     BINDINGS,
     COLLECTIONS,
     ROLES,
@@ -22,7 +22,7 @@ from countersign.escalation.posture.rbac_objects import (
 from tests.controlplane import waiting
 from tests.controlplane.api import ApiError
 from tests.controlplane.objects import manifest, unique
-from tests.support.rights import allows
+from tests.support.permissions import allows
 
 pytestmark = pytest.mark.nightly(reason="random rights, as the API server itself judges them")
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from countersign.resources.crds import manifests
+from countersign.api.crds import manifests
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import CHART, NAMESPACE, RELEASE

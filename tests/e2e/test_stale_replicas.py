@@ -1,4 +1,4 @@
-"""A replica that is out of touch lets nothing through. tests/webhook/test_pipeline_races.py has
+"""A replica that is out of touch lets nothing through. tests/webhook/test_review_races.py has
 frozen ones.
 """
 

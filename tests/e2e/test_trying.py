@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from countersign.audit.witnesses import witnesses_in
-from countersign.cli.log import verify_command
+from countersign.cli.commands.log import verify_command
+from countersign.decision_log.witnesses import witnesses_in
 from tests.controlplane import waiting
 from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique
 

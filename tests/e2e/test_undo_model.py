@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count
 
-from countersign.cli.history_store import Choice, Store
-from countersign.cli.undo import undo
-from countersign.cli.undo_run import Wishes
+from countersign.cli.kubectl import Kubectl
+from countersign.cli.terminal import Terminal
+from countersign.features.undo.cli.history_reader import Choice, Store
+from countersign.features.undo.cli.run import Wishes
+from countersign.features.undo.cli.undo import undo
 from countersign.kube.clock import SystemClock
-from countersign.workstation.kubectl import Kubectl
-from countersign.workstation.terminal import Terminal
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest, unique

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from countersign.workstation.agent_setup import agent_documents
+from countersign.cli.agent_setup import agent_documents
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import CHART

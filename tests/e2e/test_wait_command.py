@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from countersign.cli.wait import REJECTED
+from countersign.cli.commands.wait import REJECTED
 from tests.controlplane.api import path
 from tests.demo.person import Person
 

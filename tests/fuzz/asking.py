@@ -7,8 +7,8 @@ from typing import Final
 
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from countersign.decision.answer import Answer, Reason
 from countersign.decision.request import Operation, Request
+from countersign.decision.response import Answer, Reason
 from tests.fuzz import choices
 from tests.fuzz.oracle import Oracle
 from tests.support.kinds import GROUP, Json

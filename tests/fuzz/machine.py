@@ -11,8 +11,8 @@ from datetime import datetime, timedelta
 from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
 
-from countersign.decision.answer import Answer
 from countersign.decision.request import Operation, Request, UserInfo
+from countersign.decision.response import Answer
 from tests.fuzz import choices
 from tests.fuzz.asking import COOL_OFF
 from tests.fuzz.choices import AGENTS, HUMANS, NAMES, PEOPLE, SPACES, USERS, key_for

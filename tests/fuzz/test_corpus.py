@@ -27,6 +27,6 @@ def test_an_allow_is_a_finding(monkeypatch):
 
 
 def test_an_error_inside_is_a_finding(monkeypatch):
-    monkeypatch.setattr("countersign.webhook.pipeline.classify", lambda *_: 1 / 0)
+    monkeypatch.setattr("countersign.webhook.review.classify", lambda *_: 1 / 0)
     with pytest.raises(Finding, match="an error inside"):
         review.one(seeds.inputs("review")["an-agent-deletes-a-namespace"])

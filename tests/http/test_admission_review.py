@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.decision.answer import Answer, Reason
+from countersign.decision.response import Answer, Reason
 from countersign.http.admission_review import (
     API_VERSION,
     KIND,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatch
 from typing import Any, Final
 
-from countersign.tampering.frame import NOT_AS_WRITTEN
+from countersign.policies.self_protection.webhook_shape import NOT_AS_WRITTEN
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, Api, ApiError, path
 from tests.controlplane.chart import NAMESPACE

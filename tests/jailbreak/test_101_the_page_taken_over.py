@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from countersign.features.web_ui.session import SIGN_IN
 from countersign.kube.times import render_time
-from countersign.page.session import SIGN_IN
 from countersign.signatures.ssh_signature import APPROVE
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE

@@ -4,7 +4,7 @@ production, where things bear the same names.
 Source: nobody's: no approval that we know of says for which cluster it is.
 """
 
-from countersign.resources.schema import parse_change_request
+from countersign.api.v1alpha1 import parse_change_request
 from countersign.signatures.statement import render
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest

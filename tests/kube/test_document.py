@@ -5,8 +5,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from countersign.api.digests import sha256
 from countersign.kube import document
-from countersign.resources.digests import sha256
 
 scalars = st.none() | st.booleans() | st.integers(-(10**30), 10**30) | st.text()
 trees = st.recursive(

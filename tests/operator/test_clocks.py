@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from countersign.processes import operator_parts
-from tests.operator._keeping import DAY, deleted, disk, policy
+from countersign.app import operator_wiring
+from tests.features.undo.volumes._retaining import DAY, deleted, disk, policy
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import HandWatches, Operator
 from tests.support.replicas import request_in
@@ -21,8 +21,8 @@ def wrong(request, story, monkeypatch):
     """What the operator's process puts together on a node whose clock is a month off."""
     operator, skew = Operator(story.world), request.param
     operator.api.clock_ahead = skew
-    monkeypatch.setattr(operator_parts, "build_api", lambda *_: operator.api)
-    monkeypatch.setattr(operator_parts, "SystemClock", lambda: HandClock(story.world, skew=skew))
+    monkeypatch.setattr(operator_wiring, "build_api", lambda *_: operator.api)
+    monkeypatch.setattr(operator_wiring, "SystemClock", lambda: HandClock(story.world, skew=skew))
     settings = {
         "replica": "operator-0",
         "cluster_name": "prod",
@@ -30,7 +30,7 @@ def wrong(request, story, monkeypatch):
         "stale_after": MINUTE,
         "namespace": "countersign",
     }
-    base = operator_parts._Base(
+    base = operator_wiring._Base(
         SimpleNamespace(
             **settings,
             cool_off=HOUR,
@@ -42,7 +42,7 @@ def wrong(request, story, monkeypatch):
     )
     base.watches = operator.watches = HandWatches(story.world)
     base.statuses = operator.statuses
-    _, operator.lifecycle, _, operator.keeping, *_ = operator_parts._change_requests(
+    _, operator.lifecycle, _, operator.keeping, *_ = operator_wiring._change_requests(
         base, SimpleNamespace(site=None)
     )
     return operator

@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.kube.api import ApiError
 from countersign.operator.suspensions import PATIENCE, Suspensions
-from countersign.resources.suspension import ANNOTATION_RESUMED
-from countersign.reviewing.suspended_agent import suspension_notes
+from countersign.presentation.suspended_agent import suspension_notes
 from tests.support.operator import Operator
 
 WRITTEN = {"id": "one", "by": "bob", "since": "2026-11-22T12:00:00Z", "reason": "see http://x.io"}

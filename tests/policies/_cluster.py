@@ -6,9 +6,8 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from countersign.policies.objects import Guard, Site
-from countersign.resources.names import LABEL_AGENT
-from countersign.resources.types import (
+from countersign.api.names import LABEL_AGENT
+from countersign.api.types import (
     AgentIdentity,
     GroupResource,
     Meta,
@@ -19,8 +18,9 @@ from countersign.resources.types import (
     Subject,
     SubjectKind,
 )
+from countersign.policies.objects import Guard, Site
 from tests.support.admission import Ask
-from tests.support.door import guards
+from tests.support.agent_rules import guards
 from tests.support.objects import account, identity
 
 SITE = Site(

@@ -7,8 +7,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from countersign.policies.objects import Guard, Site
-from countersign.resources.types import (
+from countersign.api.types import (
     Meta,
     Profile,
     ProtectedEnvironment,
@@ -16,8 +15,9 @@ from countersign.resources.types import (
     Subject,
     SubjectKind,
 )
+from countersign.policies.objects import Guard, Site
 from tests.support.admission import Ask, refusals
-from tests.support.door import guards
+from tests.support.agent_rules import guards
 from tests.support.objects import account, identity
 
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)

@@ -4,7 +4,7 @@ policy that matches it, before it looks at who asks.
 
 import pytest
 
-from countersign.resources.names import LABEL_AGENT
+from countersign.api.names import LABEL_AGENT
 from tests.policies._cluster import AGENTS_ONLY, ALICE, RBAC, thing
 from tests.support.admission import Ask, paid_for
 

@@ -10,17 +10,17 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.policies.history import SignedAway, keeping_entries
-from countersign.policies.shards import deal
-from countersign.resources.types import (
+from countersign.api.types import (
     Meta,
     ProtectedEnvironment,
     ProtectFrom,
     Requirement,
     Selector,
 )
+from countersign.features.undo.history.webhook_configuration import SignedAway, keeping_entries
+from countersign.policies.shards import deal
 from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, configuration
-from tests.support.door import guards
+from tests.support.agent_rules import guards
 
 NEEDED = {
     "": "pods configmaps endpoints secrets serviceaccounts services nodes namespaces",

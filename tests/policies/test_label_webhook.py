@@ -6,15 +6,15 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.decision.labels import Circumstances, label_patch
-from countersign.decision.request import Operation, Request, UserInfo
-from countersign.resources.names import (
+from countersign.api.names import (
     ANNOTATION_CREATED_BY,
     LABEL_AGENT,
     LABEL_PERSON,
     LABEL_PROTECTED,
 )
-from countersign.resources.types import ProtectFrom, Selector
+from countersign.api.types import ProtectFrom, Selector
+from countersign.decision.labels import Circumstances, label_patch
+from countersign.decision.request import Operation, Request, UserInfo
 from tests.policies._cluster import (
     ALICE,
     DEFAULT,
@@ -27,8 +27,8 @@ from tests.policies._cluster import (
     SITE,
 )
 from tests.support.admission import Ask, _is_sent, _patched, mutated, refusals
+from tests.support.agent_rules import guards
 from tests.support.cel import evaluate
-from tests.support.door import guards
 
 PEOPLE = replace(
     DEFAULT,

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.policies.leaving import leaving_policies
-from countersign.resources.names import GROUP
-from countersign.resources.types import ApprovalRules, Registration
+from countersign.api.names import GROUP
+from countersign.api.types import ApprovalRules, Registration
+from countersign.policies.unprotect_warning import leaving_policies
 from tests.policies._cluster import ADMIN, SITE
 from tests.support.admission import Ask, refusals
 from tests.support.objects import environment, person

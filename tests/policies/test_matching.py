@@ -6,11 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.decision.identify import glob, matches
-from countersign.decision.request import UserInfo
-from countersign.kube import cel
-from countersign.policies import matching
-from countersign.resources.types import (
+from countersign.api.types import (
     Meta,
     ProtectedEnvironment,
     ProtectFrom,
@@ -19,6 +15,10 @@ from countersign.resources.types import (
     Subject,
     SubjectKind,
 )
+from countersign.decision.identify import glob, matches
+from countersign.decision.request import UserInfo
+from countersign.kube import cel
+from countersign.policies import matching
 from tests.support.cel import evaluate
 
 TEXT = st.text(

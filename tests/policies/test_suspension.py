@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.names import GROUP
+from countersign.api.suspension import ANNOTATION_RESUMED, POLICY
+from countersign.api.types import Subject, SubjectKind, Suspension
 from countersign.policies.suspension import suspension_policies
-from countersign.resources.names import GROUP
-from countersign.resources.suspension import ANNOTATION_RESUMED, POLICY
-from countersign.resources.types import Subject, SubjectKind, Suspension
 from tests.policies._cluster import (
     ALICE,
     ALL,

@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.types import ChangeRequest, Meta
 from countersign.decision.quorum import check
 from countersign.decision.votes import ApprovalRefused, Fault
-from countersign.resources.types import ChangeRequest, Meta
 from tests.support.objects import MINUTE, NOW, approval, change_request, snapshot, user
 
 REQUEST = change_request()

@@ -16,11 +16,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.kube.document import parse
-from countersign.resources.digests import digest_deleted, digest_written
-from countersign.resources.schema import parse_change_request
-from countersign.resources.schema.reviewer import MOST_KEYS
-from countersign.resources.types import (
+from countersign.api.digests import digest_deleted, digest_written
+from countersign.api.types import (
     Change,
     ChangeRequest,
     Cluster,
@@ -29,6 +26,9 @@ from countersign.resources.types import (
     Requester,
     Target,
 )
+from countersign.api.v1alpha1 import parse_change_request
+from countersign.api.v1alpha1.reviewer import MOST_KEYS
+from countersign.kube.document import parse
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.statement import act_of, change_lines, names_of, render, timestamp
 from tests.support.objects import change_request, key_of

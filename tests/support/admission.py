@@ -3,7 +3,7 @@ configuration a request reaches, what policies say.
 
 After k8s.io/apiserver webhook/predicates/rules/rules.go, webhook/matchconditions and plugin/policy.
 It differs from the real one: no defaulting, no Equivalent conversion, selectors by matchLabels and
-`In` alone. tests/e2e/test_guards.py runs the real one.
+`In` alone. tests/e2e/test_admission_policies.py runs the real one.
 """
 
 import copy
@@ -11,15 +11,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from countersign.api.names import ANNOTATION_CREATED_BY, DOOR
 from countersign.decision.identify import SERVICE_ACCOUNT
-from countersign.escalation.posture.assess import account_groups
-from countersign.escalation.posture.rbac import Rbac, RbacRequest
 from countersign.kube.document import JsonObject
 from countersign.policies.objects import Guard
-from countersign.resources.names import ANNOTATION_CREATED_BY, DOOR
+from countersign.rbac.assess import account_groups
+from countersign.rbac.evaluate import Rbac, RbacRequest
+from tests.support.agent_rules import Built
 from tests.support.cel import CelError, evaluate, evaluate_all
-from tests.support.door import Built
-from tests.support.rights import allows
+from tests.support.permissions import allows
 
 _ALL: Final = {"scope": "*", "apiGroups": ["*"], "operations": ["*"], "resources": ["*/*"]}
 

@@ -13,7 +13,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
-from countersign.resources.cloud import CloudAccount
+from countersign.api.cloud import CloudAccount
 
 ROLE, AUDIENCE, SECRET = "arn:aws:iam::111122223333:role/deployer", "sts.amazonaws.com", "hunter2"
 ENTRY = {

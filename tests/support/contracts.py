@@ -10,16 +10,16 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Self, TypeVar
 
-from countersign.cluster_state.informer import Informer, WatchedState
-from countersign.cluster_state.live_look import ApiLiveLook
-from countersign.cluster_state.store import ClusterStore
-from countersign.cluster_state.views import Question
+from countersign.api.types import Change, ChangeRequest, Losses, Meta, Target
+from countersign.cache.informer import Informer, WatchedState
+from countersign.cache.live_read import ApiLiveLook
+from countersign.cache.store import ClusterStore
+from countersign.cache.views import Question
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import SystemClock
-from countersign.resources.types import Change, ChangeRequest, Losses, Meta, Target
 from countersign.signatures.statement import act_of, names_of, render
-from countersign.webhook.api_requests import ApiRequests
+from countersign.webhook.change_request_client import ApiRequests
 from tests.support.objects import NOW, change_request
 from tests.support.simulated_api import until
 from tests.support.world import Json, World

@@ -2,7 +2,7 @@
 
 What a guard refuses of it has to earn its place here.
 
-tests/escalation/test_daily_jobs.py asks the guards about every job, docs/guarded.md shows those
+tests/agent_rules/test_daily_jobs.py asks the guards about every job, docs/guarded.md shows those
 that need a person. The roles are those of the projects' own charts.
 """
 

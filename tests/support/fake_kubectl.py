@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from countersign.cli.kubectl import KubectlError
+from countersign.cli.terminal import Terminal
 from countersign.kube.document import Json, JsonObject, mapping, text
-from countersign.workstation.kubectl import KubectlError
-from countersign.workstation.terminal import Terminal
 
 CONTEXT = ("config", "view", "--minify", "--flatten", "--raw")
 

@@ -6,7 +6,7 @@ It differs from the real one in that it can be told to fail, and never blocks.
 import errno
 from collections.abc import Mapping
 
-from countersign.audit.record import Link, start
+from countersign.decision_log.record import Link, start
 from countersign.kube.api import Clock
 
 

@@ -15,13 +15,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from countersign.alerts.known_addresses import KnownAddresses
-from countersign.alerts.messages import News
-from countersign.alerts.outbox import Outbox
+from countersign.features.notifications.address_changes import AddressChanges
+from countersign.features.notifications.change_requests import PeopleTold
+from countersign.features.notifications.known_addresses import KnownAddresses
+from countersign.features.notifications.outbox import Outbox
+from countersign.features.notifications.signatures import SignaturesTold
 from countersign.kube.owner import ChartRole
-from countersign.operator.address_changes import AddressChanges
-from countersign.operator.request_messages import PeopleTold
-from countersign.operator.signature_messages import SignaturesTold
+from countersign.operator.reports import News
 from tests.support.operator import ROLE, Operator
 from tests.support.world import World
 

@@ -7,12 +7,9 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any
 
-from countersign.decision.queues import Queues
-from countersign.decision.request import UserInfo
-from countersign.decision.snapshot import Snapshot
-from countersign.resources.digests import digest_deleted
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import (
+from countersign.api.digests import digest_deleted
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
     AgentIdentity,
     Approval,
     ApprovalRules,
@@ -31,6 +28,9 @@ from countersign.resources.types import (
     SubjectKind,
     Target,
 )
+from countersign.decision.queues import Queues
+from countersign.decision.request import UserInfo
+from countersign.decision.snapshot import Snapshot
 from countersign.signatures.ssh_signature import APPROVE, REJECT
 from countersign.signatures.statement import act_of, render
 from tests.support.signing import Key, SoftwareKey

@@ -1,5 +1,5 @@
 """The operator over a world in memory: the real services and adapters, put together as
-countersign/processes/operator_parts.py does, each asked by itself.
+countersign/app/operator_wiring.py does, each asked by itself.
 
 Made up are the guards, the webhook's certificate and what watches tell.
 """
@@ -11,33 +11,33 @@ from datetime import timedelta
 from itertools import count
 from typing import Any
 
-from countersign.alerts.messages import News
-from countersign.alerts.notices import ApiNotices
-from countersign.alerts.operator_metrics import OperatorMetrics
-from countersign.alerts.status import StatusBoard
-from countersign.cluster_state.live_look import ApiLiveLook
+from countersign.api.protected_kinds import SETTINGS
+from countersign.api.types import AgentIdentity, ProtectedEnvironment, Reviewer
+from countersign.cache.live_read import ApiLiveLook
 from countersign.decision.snapshot import Snapshot
-from countersign.escalation.posture.ask_authorizers import ApiAccess
-from countersign.escalation.posture.assess import PostureTerms
-from countersign.escalation.posture.report import Postures, Told
-from countersign.escalation.posture.rights_book import RightsBook
+from countersign.features.posture.reconciler import Postures, Told
+from countersign.features.undo.history.health import StoreHealth
+from countersign.features.undo.history.pruner import Room
+from countersign.features.undo.volumes.inventory import LossReporter
+from countersign.features.undo.volumes.reconciler import History, KeptDeletions
+from countersign.features.undo.volumes.store import KeptObjects
 from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import UnableError
-from countersign.operator.drift import Drift
-from countersign.operator.glass import GlassWatch
-from countersign.operator.history_health import StoreHealth
-from countersign.operator.history_room import Room
-from countersign.operator.impact import ApiImpact
-from countersign.operator.kept_deletions import History, KeptDeletions
-from countersign.operator.kept_inventory import LossReporter
-from countersign.operator.kept_objects import KeptObjects
-from countersign.operator.lifecycle import Cleanup, Lifecycle
-from countersign.operator.outage import Outage
-from countersign.operator.protection import Protection
-from countersign.resources.guarded_kinds import SETTINGS
-from countersign.resources.types import AgentIdentity, ProtectedEnvironment, Reviewer
-from countersign.tampering.lockdown import Tampering
+from countersign.operator.break_glass import GlassWatch
+from countersign.operator.change_request.impact import ApiImpact
+from countersign.operator.change_request.reconciler import Cleanup, Lifecycle
+from countersign.operator.events import ApiNotices
+from countersign.operator.metrics import OperatorMetrics
+from countersign.operator.protection.drift import Drift
+from countersign.operator.protection.lockdown import Tampering
+from countersign.operator.protection.reconciler import Protection
+from countersign.operator.reports import News
+from countersign.operator.status import StatusBoard
+from countersign.operator.webhook_probe import Outage
+from countersign.rbac.access_review import ApiAccess
+from countersign.rbac.assess import PostureTerms
+from countersign.rbac.cache import RightsBook
 from tests.support.memory_log import MemoryDecisionLog
 from tests.support.objects import HOUR
 from tests.support.replicas import at_once

@@ -9,29 +9,29 @@ from copy import deepcopy
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from countersign.cluster_state.live_look import ApiLiveLook
-from countersign.decision.answer import Answer
+from countersign.cache.live_read import ApiLiveLook
 from countersign.decision.limits import Bounds
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.escalation.authorizer.authorize import Authorizing
-from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
-from countersign.escalation.posture.ask_authorizers import ApiAccess
-from countersign.escalation.posture.rbac import Rbac, RbacRequest
-from countersign.escalation.posture.rights_book import RightsBook
-from countersign.escalation.posture.stronger_accounts import LiveStrengths
+from countersign.decision.response import Answer
+from countersign.features.authorizer.authorize import Authorizing
+from countersign.features.authorizer.metrics import AccessCounters
 from countersign.kube.errors import UnableError
+from countersign.rbac.access_review import ApiAccess
+from countersign.rbac.cache import RightsBook
+from countersign.rbac.evaluate import Rbac, RbacRequest
+from countersign.rbac.privileged_cache import LiveStrengths
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
-from countersign.webhook.api_requests import ApiRequests
-from countersign.webhook.door import Door
+from countersign.webhook.agent_rules import Door
+from countersign.webhook.change_request_client import ApiRequests
+from countersign.webhook.change_requests import Opening
+from countersign.webhook.dependencies import Outside
 from countersign.webhook.evaluate import Judge, Terms
-from countersign.webhook.open_change_request import Opening
-from countersign.webhook.outside import Outside
+from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.pipeline import Review
-from countersign.webhook.webhook_metrics import PrometheusMetrics
+from countersign.webhook.review import Review
 from tests.support.memory_log import MemoryDecisionLog
 from tests.support.objects import HOUR, KIRO, MINUTE, key_of, user
-from tests.support.rights import allows
+from tests.support.permissions import allows
 from tests.support.signing import Key
 from tests.support.world import HandClock, Json, Memory, MemoryApi, World
 

@@ -15,12 +15,12 @@ from datetime import datetime, timedelta
 from cryptography import x509
 from cryptography.x509 import verification
 
-from countersign.alerts.messages import Condition
 from countersign.certificates.authority import AUTHORITY_LIFE, OwnAuthority
-from countersign.certificates.rotation import FORMER, Rollover
 from countersign.certificates.serving import CONFIGURATION, PERIOD, PROPAGATION, ServingCertificate
 from countersign.certificates.validity import Pair
 from countersign.kube.owner import ChartRole
+from countersign.operator.certificate import FORMER, Rollover
+from countersign.operator.reports import Condition
 from tests.support.objects import environment
 from tests.support.operator import ROLE
 from tests.support.world import HandClock, MemoryApi

@@ -7,14 +7,14 @@ from typing import Any
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from countersign.api.types import ChangeRequest, Meta, Target
+from countersign.api.v1alpha1 import parse_approval, parse_reviewer, render_change_request
+from countersign.cli.kubectl import KubectlError
 from countersign.decision.quorum import check, standing
 from countersign.decision.request import UserInfo
 from countersign.decision.votes import ApprovalRefused
 from countersign.kube.document import Json, JsonObject, mapping
-from countersign.operator.request_status import Seen, outcome_of, request_report, signers
-from countersign.resources.schema import parse_approval, parse_reviewer, render_change_request
-from countersign.resources.types import ChangeRequest, Meta, Target
-from countersign.workstation.kubectl import KubectlError
+from countersign.operator.change_request.status import Seen, outcome_of, request_report, signers
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import MINUTE, NOW, change_request, key_of, snapshot
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from countersign.resources.suspension import ANNOTATION_RESUMED
+from countersign.api.suspension import ANNOTATION_RESUMED
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster

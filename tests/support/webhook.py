@@ -16,17 +16,17 @@ from typing import Any
 import uvloop
 
 from countersign.certificates.serving import ServingCertificate
-from countersign.decision.answer import Answer, Reason
 from countersign.decision.request import Request, UserInfo
-from countersign.escalation.authorizer.authorizer_metrics import AccessCounters
-from countersign.escalation.authorizer.endpoint import PATH, authorizing
-from countersign.escalation.authorizer.rule import Access, Deny, NoOpinion, Opinion
-from countersign.escalation.posture.bypasses import Ground
+from countersign.decision.response import Answer, Reason
+from countersign.features.authorizer.endpoint import PATH, authorizing
+from countersign.features.authorizer.metrics import AccessCounters
+from countersign.features.authorizer.rule import Access, Deny, NoOpinion, Opinion
 from countersign.http.server import Server
 from countersign.kube.clock import SystemClock
 from countersign.kube.errors import UnableError
+from countersign.rbac.bypasses import Ground
 from countersign.webhook.app import application
-from countersign.webhook.webhook_metrics import PrometheusMetrics
+from countersign.webhook.metrics import PrometheusMetrics
 from tests.support.pems import Authority, Issued, ec_key
 from tests.support.world import MemoryApi
 

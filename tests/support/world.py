@@ -16,15 +16,15 @@ from functools import reduce
 from operator import getitem
 from typing import Any
 
-from countersign.cluster_state.store import ClusterStore
+from countersign.api.names import HEARD
+from countersign.api.types import ChangeRequest
+from countersign.api.v1alpha1 import parse_change_request
+from countersign.cache.store import ClusterStore
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, ConflictError, NotFoundError, Part, whole_list
 from countersign.kube.document import JsonObject, parse
 from countersign.kube.errors import UnableError
-from countersign.resources.names import HEARD
-from countersign.resources.schema import parse_change_request
-from countersign.resources.types import ChangeRequest
 from tests.support.kinds import KINDS, OURS, VERSIONS, Json, head, path_of
 from tests.support.objects import NOW
 

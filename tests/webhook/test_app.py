@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from countersign.resources.names import HEARD
+from countersign.api.names import HEARD
 from tests.support.webhook import one_answer, request, review, webhook
 
 

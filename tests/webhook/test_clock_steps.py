@@ -10,7 +10,7 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.decision.answer import Reason
+from countersign.decision.response import Reason
 from tests.support.objects import HOUR, MINUTE
 from tests.support.replicas import request_in
 from tests.webhook._reviews import approved

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.decision.answer import Reason
+from countersign.api.digests import digest_written
 from countersign.decision.request import Operation
-from countersign.resources.digests import digest_written
+from countersign.decision.response import Reason
 from countersign.signatures.statement import change_lines
 from tests.support.objects import user
 from tests.support.replicas import KIRO_USER, request_in, reviewer_spec

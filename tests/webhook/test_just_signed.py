@@ -3,7 +3,7 @@
 A refusal that is repeated reads nothing for that.
 """
 
-from countersign.decision.answer import Reason
+from countersign.decision.response import Reason
 from tests.support.replicas import request_in
 from tests.webhook._reviews import SECOND, approved
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.decision.answer import Reason
+from countersign.decision.response import Reason
 from tests.support.metrics import shown
 from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, cause, request_in

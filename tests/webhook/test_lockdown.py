@@ -2,7 +2,7 @@
 says that the incident is over.
 """
 
-from countersign.decision.answer import Reason
+from countersign.decision.response import Reason
 from tests.support.replicas import KIRO_USER, cause, request_in
 from tests.webhook._emergency import ADMIN, INCIDENT, lifted, lock
 from tests.webhook._reviews import approved

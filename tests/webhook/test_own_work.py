@@ -4,11 +4,11 @@ signatures.
 
 import pytest
 
-from countersign.decision.answer import Reason
+from countersign.api.names import LABEL_KEPT
+from countersign.api.retained_volumes import KeptMark
 from countersign.decision.request import Operation, Request
+from countersign.decision.response import Reason
 from countersign.kube.api import ApiError
-from countersign.resources.kept import KeptMark
-from countersign.resources.names import LABEL_KEPT
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, Story, request_in

@@ -1,4 +1,4 @@
-# Generated from controller/countersign/resources/schema by `make generate`. Do not edit.
+# Generated from controller/countersign/api/v1alpha1 by `make generate`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,4 @@
-{{- /* Where people read the manual: at the chart's home, or in their checkout if nobody has published this tree (as resources/names.py). */}}
+{{- /* Where people read the manual: at the chart's home, or in their checkout if nobody has published this tree (as api/names.py). */}}
 {{- define "countersign.manual" -}}
 {{- if and .Chart.Home (not (contains "/ORGAN" .Chart.Home)) -}}{{ .Chart.Home }}/blob/HEAD/{{- end -}}docs/
 {{- end -}}
@@ -44,7 +44,7 @@ app.kubernetes.io/component: {{ . }}
 {{- end -}}
 {{- end }}
 
-{{- /* What people will read: without a value, what the processes make of the UID of kube-system (resources/names.py), where Helm can ask for it. */}}
+{{- /* What people will read: without a value, what the processes make of the UID of kube-system (api/names.py), where Helm can ask for it. */}}
 {{- define "countersign.clusterName" -}}
 {{- $uid := dig "metadata" "uid" "" (lookup "v1" "Namespace" "" "kube-system") -}}
 {{- .Values.clusterName | default (printf "cluster-%s" ($uid | default "xxxxxxxx" | trunc 8)) -}}

@@ -1,0 +1,1 @@
+"""Issues, validates and serves the webhook's TLS certificate."""

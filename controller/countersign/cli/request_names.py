@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from shlex import quote
 from typing import Final, TypeVar
 
+from countersign.api.names import GROUP
+from countersign.cli.kubectl import Cluster, list_all
+from countersign.cli.program_name import program
+from countersign.cli.terminal import NoTerminalError, complain
 from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import GROUP
-from countersign.reviewing.change_requests import act_of, latest_rounds
-from countersign.workstation.kubectl import Cluster, list_all
-from countersign.workstation.program_name import program
-from countersign.workstation.terminal import NoTerminalError, complain
+from countersign.presentation.change_requests import act_of, latest_rounds
 
 CHANGE_REQUESTS: Final = f"changerequests.{GROUP}"
 REVIEWERS: Final = f"reviewers.{GROUP}"

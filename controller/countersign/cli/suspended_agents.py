@@ -7,16 +7,16 @@ from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from typing import Final
 
-from countersign.cli.doctor_setup import NAMED, Finding, State
+from countersign.api.names import API_ROOT, GROUP, MANUAL
+from countersign.api.suspension import CONDITION, describe, is_suspended
+from countersign.api.types import Suspension
+from countersign.cli.commands.doctor_setup import NAMED, Finding, State
+from countersign.cli.kubectl import NOT_INSTALLED, Cluster, KubectlError
+from countersign.cli.program_name import program
 from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
-from countersign.resources.names import API_ROOT, GROUP, MANUAL
-from countersign.resources.suspension import CONDITION, describe, is_suspended
-from countersign.resources.types import Suspension
-from countersign.workstation.kubectl import NOT_INSTALLED, Cluster, KubectlError
-from countersign.workstation.program_name import program
 
 IDENTITIES: Final = f"agentidentities.{GROUP}"
 

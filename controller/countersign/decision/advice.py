@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
+from countersign.api.names import ANNOTATION_CREATED_BY, GROUP, PERSON
+from countersign.api.protected_kinds import CLAIMS, NAMESPACES, NOTED
+from countersign.api.types import ChangeRequest, Mode
 from countersign.decision.classify import Deletion, stops
 from countersign.decision.decide import Facts
 from countersign.decision.own_work import NEVER_OWN, maker, notes_of
 from countersign.decision.queues import of_requester
 from countersign.decision.request import Operation, Request
-from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, NOTED
-from countersign.resources.names import ANNOTATION_CREATED_BY, GROUP, PERSON
-from countersign.resources.types import ChangeRequest, Mode
 
 _ONE_COMMAND: Final = timedelta(seconds=10)
 _RELEASE: Final = "meta.helm.sh/release-name"

@@ -4,10 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
-from countersign.decision.request import Operation, Request
-from countersign.kube.document import JsonObject, items, mapping, strings, text
-from countersign.resources.digests import digest_deleted, digest_written
-from countersign.resources.guarded_kinds import (
+from countersign.api.digests import digest_deleted, digest_written
+from countersign.api.names import GROUP
+from countersign.api.protected_kinds import (
     AUTOSCALERS,
     KINDS,
     NAMESPACES,
@@ -16,8 +15,9 @@ from countersign.resources.guarded_kinds import (
     SETTINGS,
     STATEFUL_SETS,
 )
-from countersign.resources.names import GROUP
-from countersign.resources.types import Change, GroupResource, Target
+from countersign.api.types import Change, GroupResource, Target
+from countersign.decision.request import Operation, Request
+from countersign.kube.document import JsonObject, items, mapping, strings, text
 from countersign.signatures.statement import change_lines
 
 APPROVALS: Final = GroupResource(GROUP, "approvals")
@@ -52,7 +52,7 @@ class Deletion:
     stop: Change | None = None
     """Set if the request only scales to zero.
 
-    The same environments hold it, but people sign for less (decision/replicas.py).
+    The same environments hold it, but people sign for less (decision/scale_to_zero.py).
     """
 
     @property
@@ -125,7 +125,7 @@ class Entering:
 class Access:
     """What a rule of the table lets people sign for, such as the use of a ServiceAccount.
 
-    The target's resource ends in the deed, such as `/exec` (rules/acts.py).
+    The target's resource ends in the deed, such as `/exec` (agent_rules/acts.py).
     """
 
     target: Target

@@ -8,19 +8,19 @@ them accepts it, and never for an agent, a machine or a change of Countersign's 
 from collections.abc import Iterable
 from datetime import datetime
 
-from countersign.decision.identify import Actor, Human
-from countersign.decision.page_keys import site_fault
-from countersign.decision.snapshot import Snapshot
-from countersign.decision.votes import ApprovalRefused, Fault, Vote, check_request, prove, readable
-from countersign.resources.names import GROUP
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import (
+from countersign.api.names import GROUP
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
     ChangeRequest,
     ProtectedEnvironment,
     Reviewer,
     ReviewerKey,
     Target,
 )
+from countersign.decision.identify import Actor, Human
+from countersign.decision.passkeys import site_fault
+from countersign.decision.snapshot import Snapshot
+from countersign.decision.votes import ApprovalRefused, Fault, Vote, check_request, prove, readable
 from countersign.signatures.statement import timestamp
 
 

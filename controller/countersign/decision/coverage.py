@@ -3,15 +3,10 @@
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from countersign.decision.classify import Deletion, Relabelling
-from countersign.decision.identify import Actor, Agent, Human, Machine, matches_exactly
-from countersign.decision.request import UserInfo
-from countersign.decision.snapshot import Snapshot
-from countersign.kube.errors import UnableError
-from countersign.resources.cloud import CloudAccount
-from countersign.resources.guarded_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
-from countersign.resources.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
-from countersign.resources.types import (
+from countersign.api.cloud import CloudAccount
+from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
+from countersign.api.protected_kinds import BUILT_IN, DEFINITIONS, NAMESPACES, RUNNING, SHARED
+from countersign.api.types import (
     Losses,
     Mode,
     Profile,
@@ -20,6 +15,11 @@ from countersign.resources.types import (
     ProtectFrom,
     Reviewer,
 )
+from countersign.decision.classify import Deletion, Relabelling
+from countersign.decision.identify import Actor, Agent, Human, Machine, matches_exactly
+from countersign.decision.request import UserInfo
+from countersign.decision.snapshot import Snapshot
+from countersign.kube.errors import UnableError
 
 Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
 

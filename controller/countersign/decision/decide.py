@@ -7,17 +7,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final, TypeAlias
 
-from countersign.decision.answer import Reason
-from countersign.decision.classify import Access, Deletion, GuardedChange, Relabelling, Setting
-from countersign.decision.coverage import Environments, Hold, guarding, hold, losing, matching
-from countersign.decision.emergency import glass_is_broken, lockdown_in
-from countersign.decision.identify import Actor, Agent, Human, Machine
-from countersign.decision.own_work import is_own_work, notes_of
-from countersign.decision.quorum import Phase, Standing, standing
-from countersign.decision.request import Operation, UserInfo
-from countersign.decision.snapshot import Snapshot
-from countersign.resources.guarded_kinds import fixed_losses
-from countersign.resources.types import (
+from countersign.api.protected_kinds import fixed_losses
+from countersign.api.types import (
     Change,
     ChangeRequest,
     Losses,
@@ -27,6 +18,15 @@ from countersign.resources.types import (
     ProtectedEnvironment,
     Target,
 )
+from countersign.decision.classify import Access, Deletion, GuardedChange, Relabelling, Setting
+from countersign.decision.coverage import Environments, Hold, guarding, hold, losing, matching
+from countersign.decision.emergency import glass_is_broken, lockdown_in
+from countersign.decision.identify import Actor, Agent, Human, Machine
+from countersign.decision.own_work import is_own_work, notes_of
+from countersign.decision.quorum import Phase, Standing, standing
+from countersign.decision.request import Operation, UserInfo
+from countersign.decision.response import Reason
+from countersign.decision.snapshot import Snapshot
 from countersign.signatures.statement import Act
 
 

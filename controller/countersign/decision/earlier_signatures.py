@@ -2,11 +2,11 @@
 target.
 """
 
+from countersign.api.types import ChangeRequest
 from countersign.decision.classify import Deletion
 from countersign.decision.decide import Facts
 from countersign.decision.queues import of_requester
 from countersign.decision.quorum import Phase, standing
-from countersign.resources.types import ChangeRequest
 
 
 def ended_before(request: ChangeRequest, facts: Facts) -> str:

@@ -9,12 +9,12 @@ signatures for an hour. It is announced `ahead` of time.
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from countersign.api.names import DEFAULT_ENVIRONMENT
+from countersign.api.types import Glass, Lockdown, ProtectedEnvironment
 from countersign.decision.identify import Actor, Human
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.times import render_time
-from countersign.resources.names import DEFAULT_ENVIRONMENT
-from countersign.resources.types import Glass, Lockdown, ProtectedEnvironment
 
 GLASS_LASTS: Final = timedelta(hours=1)
 _LONGEST_AHEAD: Final = timedelta(days=1)

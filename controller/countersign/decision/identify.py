@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, TypeAlias
 
+from countersign.api.types import AgentIdentity, Reviewer, Subject, SubjectKind
+from countersign.api.usernames import folded
 from countersign.decision.request import UserInfo
-from countersign.resources.types import AgentIdentity, Reviewer, Subject, SubjectKind
-from countersign.resources.usernames import folded
 
 SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 

@@ -1,6 +1,6 @@
 """Which of our labels and annotations an object gets when somebody writes it.
 
-The labelling webhook answers by these rules. The mutating policy (policies/marks.py, label.py) has
+The labelling webhook answers by these rules. The mutating policy (policies/metadata.py, label.py) has
 the same rules in CEL, and tests/policies/test_label_webhook.py compares the two.
 """
 
@@ -9,12 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from countersign.decision.identify import SERVICE_ACCOUNT, names_a_machine
-from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import Json, JsonObject, mapping, strings
-from countersign.resources.guarded_kinds import DELETIONS, NAMESPACES, NOTED, SECRETS
-from countersign.resources.names import (
+from countersign.api.names import (
     ALL_AGENTS,
     ANNOTATION_CREATED_BY,
     LABEL_ACCOUNTS,
@@ -23,7 +18,12 @@ from countersign.resources.names import (
     LABEL_PROTECTED,
     PERSON,
 )
-from countersign.resources.types import GroupResource, Protect, ProtectedEnvironment, ProtectFrom
+from countersign.api.protected_kinds import DELETIONS, NAMESPACES, NOTED, SECRETS
+from countersign.api.types import GroupResource, Protect, ProtectedEnvironment, ProtectFrom
+from countersign.decision.identify import SERVICE_ACCOUNT, names_a_machine
+from countersign.decision.request import Operation, Request, UserInfo
+from countersign.decision.snapshot import Snapshot
+from countersign.kube.document import Json, JsonObject, mapping, strings
 
 KEPT: Final = [row.resource for row in DELETIONS if not row.runs]
 """Kinds whose finalizers agents may not remove."""

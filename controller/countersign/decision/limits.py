@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from countersign.api.names import OUTDATED
+from countersign.api.types import ChangeRequest, Requester
 from countersign.decision.open_requests import why_not_needed
 from countersign.decision.queues import EVERYBODY, of_identity, of_requester, queues_of
 from countersign.decision.quorum import Phase, standing
 from countersign.decision.snapshot import Snapshot
-from countersign.resources.names import OUTDATED
-from countersign.resources.types import ChangeRequest, Requester
 
 _IDENTITY: Final = 5
 _EVERYBODY: Final = 50

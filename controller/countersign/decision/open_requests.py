@@ -5,14 +5,14 @@ The operator shows these requests as expired. This allows nothing: if the webhoo
 change again, the same request waits again.
 """
 
+from countersign.api.protected_kinds import ENVIRONMENTS, IDENTITIES, NAMESPACES, REVIEWERS
+from countersign.api.types import ChangeRequest, Mode, ProtectedEnvironment
 from countersign.decision.classify import Deletion
 from countersign.decision.coverage import Environments, guarding, hold, matching
 from countersign.decision.emergency import lockdown_in
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.resources.guarded_kinds import ENVIRONMENTS, IDENTITIES, NAMESPACES, REVIEWERS
-from countersign.resources.types import ChangeRequest, Mode, ProtectedEnvironment
 
 
 def why_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:

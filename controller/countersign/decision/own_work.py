@@ -9,14 +9,14 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final
 
+from countersign.api.data_owners import DEPLOYERS
+from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, PERSON
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.protected_kinds import CLAIMS, NAMESPACES, NOTED
+from countersign.api.types import Losses, Protect, ProtectedEnvironment, Target
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Actor, Human
 from countersign.decision.snapshot import Snapshot
-from countersign.resources.data_owners import DEPLOYERS
-from countersign.resources.guarded_kinds import CLAIMS, NAMESPACES, NOTED
-from countersign.resources.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, PERSON
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Losses, Protect, ProtectedEnvironment, Target
 
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 NEVER_OWN: Final = "\0"

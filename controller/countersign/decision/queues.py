@@ -10,7 +10,7 @@ from datetime import datetime
 from operator import attrgetter
 from typing import Final, TypeAlias
 
-from countersign.resources.types import ChangeRequest, Requester
+from countersign.api.types import ChangeRequest, Requester
 
 Queue: TypeAlias = tuple[str, ...]
 

@@ -13,6 +13,16 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final
 
+from countersign.api.names import LOGIN, OUTDATED
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
+    Approval,
+    ChangeRequest,
+    Losses,
+    ProtectedEnvironment,
+    Requester,
+)
+from countersign.api.usernames import folded
 from countersign.decision.confirmation import accepts, check_confirmer, confirmed, confirmer
 from countersign.decision.coverage import cloud_accounts
 from countersign.decision.identify import Agent, Human, Machine
@@ -31,16 +41,6 @@ from countersign.decision.votes import (
     prove,
     sponsors_now,
 )
-from countersign.resources.names import LOGIN, OUTDATED
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import (
-    Approval,
-    ChangeRequest,
-    Losses,
-    ProtectedEnvironment,
-    Requester,
-)
-from countersign.resources.usernames import folded
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
 from countersign.signatures.statement import act_of, timestamp

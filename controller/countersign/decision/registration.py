@@ -2,10 +2,10 @@
 
 from datetime import datetime
 
-from countersign.decision.setting_validation import able_to_sign
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import ChangeRequest, Registration
+from countersign.decision.config_validation import able_to_sign
 from countersign.decision.snapshot import Snapshot
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import ChangeRequest, Registration
 
 
 def registration_is_closed(snapshot: Snapshot, now: datetime) -> bool:

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from countersign.api.types import GroupResource
 from countersign.kube.document import JsonObject, name_of, uid_of
-from countersign.resources.types import GroupResource
 
 
 class Operation(StrEnum):

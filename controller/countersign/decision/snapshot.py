@@ -6,11 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
-from countersign.decision.identify import Directory
-from countersign.decision.page_keys import Page
-from countersign.decision.queues import Queues
-from countersign.resources.names import DEFAULT_ENVIRONMENT
-from countersign.resources.types import (
+from countersign.api.names import DEFAULT_ENVIRONMENT
+from countersign.api.types import (
     AgentIdentity,
     Approval,
     ChangeRequest,
@@ -19,6 +16,9 @@ from countersign.resources.types import (
     ProtectedEnvironment,
     Reviewer,
 )
+from countersign.decision.identify import Directory
+from countersign.decision.passkeys import Page
+from countersign.decision.queues import Queues
 
 
 class Covering:

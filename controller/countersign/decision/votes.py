@@ -12,14 +12,14 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Final
 
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Approval, ChangeRequest, Requester, Reviewer, ReviewerKey
+from countersign.api.usernames import folded
 from countersign.decision.identify import Agent, Human, Machine, names_a_machine
-from countersign.decision.page_keys import Page, site_fault
+from countersign.decision.passkeys import Page, site_fault
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import CountersignError
-from countersign.resources.outcomes import ReviewerVerdict
-from countersign.resources.types import Approval, ChangeRequest, Requester, Reviewer, ReviewerKey
-from countersign.resources.usernames import folded
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
 from countersign.signatures.ssh_signature import (
     APPROVE,

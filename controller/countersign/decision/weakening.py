@@ -4,9 +4,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from countersign.decision.identify import glob, means
-from countersign.kube.words import listed
-from countersign.resources.types import (
+from countersign.api.types import (
     AgentIdentity,
     Mode,
     Namespace,
@@ -19,7 +17,9 @@ from countersign.resources.types import (
     Subject,
     SubjectKind,
 )
-from countersign.resources.usernames import folded
+from countersign.api.usernames import folded
+from countersign.decision.identify import glob, means
+from countersign.kube.words import listed
 
 LIFTS: Final = "a lockdown is lifted"
 _NAMED: Final = 5  # namespaces in one phrase

@@ -1,0 +1,1 @@
+"""The HTTPS server, its limits, and the AdmissionReview wire format."""

@@ -12,8 +12,8 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from countersign.decision.answer import Answer
 from countersign.decision.request import Operation, Request, UserInfo
+from countersign.decision.response import Answer
 from countersign.kube.document import JsonObject, Number
 from countersign.kube.errors import CountersignError
 

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple, Protocol
 
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from countersign.api.names import MANUAL
 from countersign.http.admission_review import MAX_REVIEW_BYTES, ReviewRefused
 from countersign.http.server import Connection
-from countersign.resources.names import MANUAL
 
 MAX_BODIES_BYTES: Final = 128 * 1024 * 1024
 """The most memory for all bodies that arrive or are being answered.

@@ -1,0 +1,1 @@
+"""The Kubernetes client, and helpers for its JSON, CEL, times and durations."""

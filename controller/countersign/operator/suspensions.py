@@ -8,28 +8,28 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.alerts.messages import Condition, News, Notice, Report, record
-from countersign.alerts.notices import ApiNotices
-from countersign.alerts.operator_metrics import OperatorMetrics
-from countersign.alerts.status import StatusBoard
-from countersign.alerts.wording import harmless
-from countersign.audit.record import DecisionLog
-from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import ApiError, Clock, NotFoundError
-from countersign.kube.document import JsonObject, items, text
-from countersign.kube.times import render_time
-from countersign.kube.words import listed
-from countersign.operator.outage import Rehearsing
-from countersign.resources.names import API_ROOT, GROUP, VERSION
-from countersign.resources.outcomes import Outcome
-from countersign.resources.suspension import (
+from countersign.api.names import API_ROOT, GROUP, VERSION
+from countersign.api.outcomes import Outcome
+from countersign.api.suspension import (
     CONDITION,
     POLICY,
     REQUEST_CONDITION,
     describe,
     proofs_in,
 )
-from countersign.resources.types import AgentIdentity, Meta, Suspension, Target
+from countersign.api.types import AgentIdentity, Meta, Suspension, Target
+from countersign.decision.snapshot import Snapshot
+from countersign.decision_log.record import DecisionLog
+from countersign.features.notifications.messages import harmless
+from countersign.kube.api import ApiError, Clock, NotFoundError
+from countersign.kube.document import JsonObject, items, text
+from countersign.kube.times import render_time
+from countersign.kube.words import listed
+from countersign.operator.events import ApiNotices
+from countersign.operator.metrics import OperatorMetrics
+from countersign.operator.reports import Condition, News, Notice, Report, record
+from countersign.operator.status import StatusBoard
+from countersign.operator.webhook_probe import Rehearsing
 
 POLL: Final = timedelta(seconds=0.2)
 PATIENCE: Final = 10.0

@@ -1,0 +1,1 @@
+"""Builds the admission policies and webhook configurations that the operator applies."""

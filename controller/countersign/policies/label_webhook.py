@@ -2,7 +2,7 @@
 stored: below Kubernetes 1.36, or where a provider rejects it.
 
 It fails open. An object without a label is nobody's own work, so an outage costs an approval and
-never an environment. The validating policy (policies/label.py) still denies a forged creator.
+never an environment. The validating policy (policies/agent_label.py) still denies a forged creator.
 
 It is called for agents, for people whose objects get a creator, and for writes that bring a wrong
 creator along, such as a restore from a backup, which the validating policy would deny otherwise.
@@ -11,10 +11,13 @@ creator along, such as a restore from a backup, which the validating policy woul
 from collections.abc import Sequence
 from typing import Final
 
+from countersign.api import protection_levels
+from countersign.api.names import GROUP, LABEL_PROTECTED
+from countersign.api.types import ProtectedEnvironment, ProtectFrom
 from countersign.decision.labels import holds_people, noting_people
 from countersign.kube.cel import FALSE, every, negated, some
 from countersign.kube.document import Json
-from countersign.policies import marks
+from countersign.policies import metadata
 from countersign.policies.matching import is_builtin, is_human
 from countersign.policies.objects import (
     Guard,
@@ -26,9 +29,6 @@ from countersign.policies.objects import (
     rules_for,
 )
 from countersign.policies.shards import Shard
-from countersign.resources import levels
-from countersign.resources.names import GROUP, LABEL_PROTECTED
-from countersign.resources.types import ProtectedEnvironment, ProtectFrom
 
 PATH: Final = "/label"
 _MOST_ENVIRONMENTS: Final = 8  # the API server evaluates each entry's selector for each creation
@@ -42,10 +42,10 @@ def label_webhook(
     environments: Sequence[ProtectedEnvironment],
 ) -> Guard:
     """`rules`: those of the mutating policy whose place it takes."""
-    new_namespace = every(operation("CREATE"), marks.IS_NAMESPACE, is_human())
+    new_namespace = every(operation("CREATE"), metadata.IS_NAMESPACE, is_human())
     others = some(
         new_namespace if any(map(holds_people, environments)) else FALSE,
-        every(marks.changes_ours(site), negated(is_builtin())),
+        every(metadata.changes_ours(site), negated(is_builtin())),
     )
     # Other people's writes pay for each entry, so the first shard shares one with them.
     first, *rest = [shard.only for shard in shards] or [FALSE]
@@ -55,7 +55,7 @@ def label_webhook(
     ]
     created = [
         rule.body()
-        for rule in rules_for(sorted(marks.noted_kinds(site), key=str), ["CREATE"], "Namespaced")
+        for rule in rules_for(sorted(metadata.noted_kinds(site), key=str), ["CREATE"], "Namespaced")
     ]
     entries += [
         {**_entry(site, f"people-{index}", created, is_human()), "namespaceSelector": selector}
@@ -68,7 +68,7 @@ def _namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> list[J
     """The environments' own selectors, since a new namespace gets our label only a moment later."""
     if len(environments) > _MOST_ENVIRONMENTS:
         held = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
-        values = [*levels.enforced(held), *levels.on_trial(held)]
+        values = [*protection_levels.enforced(held), *protection_levels.on_trial(held)]
         return [{"matchExpressions": [_requirement(LABEL_PROTECTED, "In", values)]}]
     return [_namespace_selector(each) for each in environments]
 

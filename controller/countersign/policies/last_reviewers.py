@@ -1,7 +1,7 @@
 """Warns people who delete a Reviewer, or remove all keys of one, if too few people are left to sign
 for a new Reviewer.
 
-The policy (policies/leaving.py) refuses nothing, since people must be able to remove a leaked key
+The policy (policies/unprotect_warning.py) refuses nothing, since people must be able to remove a leaked key
 at once. It also works while the webhook is down.
 """
 
@@ -9,13 +9,13 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from countersign.decision.setting_validation import able_to_sign
+from countersign.api.names import DEFAULT_ENVIRONMENT, MANUAL
+from countersign.api.types import Cluster, ProtectedEnvironment, Registration, Reviewer
+from countersign.decision.config_validation import able_to_sign
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.cel import every, literal, some
 from countersign.kube.document import Json
 from countersign.policies.objects import operation, resource_in, text_map, variable
-from countersign.resources.names import DEFAULT_ENVIRONMENT, MANUAL
-from countersign.resources.types import Cluster, ProtectedEnvironment, Registration, Reviewer
 
 _BEFORE_ALL: Final = datetime.min.replace(tzinfo=UTC)
 _NAME: Final = "oldObject.metadata.name"

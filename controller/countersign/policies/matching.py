@@ -12,16 +12,16 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from countersign.decision.identify import BUILTIN_CONTROLLERS, MACHINES, SERVICE_ACCOUNT, is_glob
-from countersign.kube.cel import FALSE, every, literal, literals, negated, some
-from countersign.resources.names import PERSON
-from countersign.resources.types import (
+from countersign.api.names import PERSON
+from countersign.api.types import (
     ProtectedEnvironment,
     Requirement,
     Selector,
     Subject,
     SubjectKind,
 )
+from countersign.decision.identify import BUILTIN_CONTROLLERS, MACHINES, SERVICE_ACCOUNT, is_glob
+from countersign.kube.cel import FALSE, every, literal, literals, negated, some
 
 USERNAME: Final = 'request.userInfo.?username.orValue("")'
 _A_MACHINE: Final = f"{USERNAME}.matches({literal(MACHINES)})"

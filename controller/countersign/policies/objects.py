@@ -9,14 +9,14 @@ from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urljoin
 
+from countersign.api.data_owners import Observed
+from countersign.api.names import GROUP, LABEL_AGENT, UNANSWERED
+from countersign.api.protected_kinds import SETTINGS
+from countersign.api.types import GroupResource, Profile
 from countersign.kube.cel import TRUE, literal, mapped, some
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.owner import OWNER, owner_reference
 from countersign.policies.shards import Shard
-from countersign.resources.data_owners import Observed
-from countersign.resources.guarded_kinds import SETTINGS
-from countersign.resources.names import GROUP, LABEL_AGENT, UNANSWERED
-from countersign.resources.types import GroupResource, Profile
 
 API: Final = "admissionregistration.k8s.io/v1"
 
@@ -97,7 +97,7 @@ class Site:
     now: datetime | None = None
     """The current time, rounded down. None if the guards must not depend on time."""
     jail: bool = False
-    """Whether tampering/jail.py holds agents' writes to admission policies."""
+    """Whether policies/hardened/policy_jail.py holds agents' writes to admission policies."""
     observed: Observed = field(default_factory=Observed)
     """Kinds and objects that own data."""
     agents_only: tuple[str, ...] = ()
@@ -107,7 +107,7 @@ class Site:
     sleeps: bool = False
     """Whether Gardener runs the cluster, and may let it hibernate."""
     split_webhooks: bool = False
-    """Whether our own namespace has webhook entries of its own (policies/split.py)."""
+    """Whether our own namespace has webhook entries of its own (policies/webhook_split.py)."""
     unkept_secrets: bool = False
     """Whether the history leaves the contents of Secrets out."""
 

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from countersign.api.types import AgentIdentity, Subject, SubjectKind
 from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT, is_glob
 from countersign.kube.cel import literal, literals, looked_up, some, table
 from countersign.policies.matching import ADMISSION, Asker, is_builtin, lower, subject_matches
-from countersign.resources.types import AgentIdentity, Subject, SubjectKind
 
 SHARD_NAMES: Final = 1_500
 # The API server allows 100,000 code points in an expression; the rest is for the CEL around the

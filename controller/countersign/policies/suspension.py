@@ -7,6 +7,9 @@ ignores environments, their modes and approvals.
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from countersign.api.names import GROUP
+from countersign.api.suspension import POLICY, describe, proof_message
+from countersign.api.types import AgentIdentity, Suspension
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.document import Json
 from countersign.kube.owner import OWNER
@@ -25,9 +28,6 @@ from countersign.policies.objects import (
     variable,
 )
 from countersign.policies.shards import deal
-from countersign.resources.names import GROUP
-from countersign.resources.suspension import POLICY, describe, proof_message
-from countersign.resources.types import AgentIdentity, Suspension
 
 _AN_IDENTITY: Final = every(
     f"request.resource.group == {literal(GROUP)}", resource_in(["agentidentities"])

@@ -9,10 +9,31 @@ requests leave the API server.
 from collections.abc import Sequence
 from typing import Final
 
+from countersign.api import protection_levels
+from countersign.api.names import GROUP, HEARTBEAT, LABEL_PROTECTED
+from countersign.api.protected_kinds import (
+    AUTOSCALERS,
+    BUILT_IN,
+    KINDS,
+    RUNNING,
+    SCALED,
+    SERVICES,
+    SETTINGS,
+    SHARED,
+    STATEFUL_SETS,
+)
+from countersign.api.types import (
+    GroupResource,
+    Mode,
+    Profile,
+    Protect,
+    ProtectedEnvironment,
+    ProtectFrom,
+)
 from countersign.kube.cel import FALSE, TRUE, every, literal, literals, negated, some
 from countersign.kube.document import Json
 from countersign.kube.terms import NEW
-from countersign.policies import data
+from countersign.policies import data_deletion
 from countersign.policies.matching import covers, is_builtin, is_human, is_machine
 from countersign.policies.objects import (
     AN_AGENT,
@@ -35,29 +56,8 @@ from countersign.policies.objects import (
     rules_for,
 )
 from countersign.policies.shards import Shard
-from countersign.policies.split import split
-from countersign.policies.suspending import RESUMES
-from countersign.resources import levels
-from countersign.resources.guarded_kinds import (
-    AUTOSCALERS,
-    BUILT_IN,
-    KINDS,
-    RUNNING,
-    SCALED,
-    SERVICES,
-    SETTINGS,
-    SHARED,
-    STATEFUL_SETS,
-)
-from countersign.resources.names import GROUP, HEARTBEAT, LABEL_PROTECTED
-from countersign.resources.types import (
-    GroupResource,
-    Mode,
-    Profile,
-    Protect,
-    ProtectedEnvironment,
-    ProtectFrom,
-)
+from countersign.policies.suspension_access import RESUMES
+from countersign.policies.webhook_split import split
 
 _NAMESPACE: Final = GroupResource("", "namespaces")
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
@@ -242,7 +242,7 @@ def _written(
     """
     drops = some(
         *(
-            data.deletes(NEW, f"spec.{data.RETENTION}.{when}").cel
+            data_deletion.deletes(NEW, f"spec.{data_deletion.RETENTION}.{when}").cel
             for when in ("whenDeleted", "whenScaled")
         )
     )
@@ -350,7 +350,7 @@ def _people(
             ]
             for mode in (Mode.ENFORCE, Mode.AUDIT)
         )
-        enforced, tried = levels.enforced(held_by), levels.on_trial(held_by)
+        enforced, tried = protection_levels.enforced(held_by), protection_levels.on_trial(held_by)
         if not (strict and trial):  # labels follow a moment later
             enforced = tried = [*enforced, *tried]
         if strict:
@@ -453,10 +453,11 @@ def _gives_up() -> str:
     volume = every(
         'request.resource.group == ""',
         resource_in(["persistentvolumes"]),
-        (data.LOSES_DISK | data.LOSES_CLAIM).cel,
+        (data_deletion.LOSES_DISK | data_deletion.LOSES_CLAIM).cel,
     )
     return every(
-        operation("UPDATE"), some(data.GAINS_OWNER.cel, volume, has_subresource("finalize"))
+        operation("UPDATE"),
+        some(data_deletion.GAINS_OWNER.cel, volume, has_subresource("finalize")),
     )
 
 
@@ -530,7 +531,7 @@ def _approvals(site: Site) -> Json:
 
 def _heartbeat(site: Site) -> Json:
     """Dry runs of the operator alone, by which it sees what the API server sees of the webhook
-    (operator/outage.py).
+    (operator/webhook_probe.py).
     """
     dry_run = every(
         "request.?dryRun.orValue(false)", f"request.userInfo.username == {literal(site.operator)}"

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final
 
-from countersign.resources.names import GROUP
-from countersign.resources.types import ChangeRequest
+from countersign.api.names import GROUP
+from countersign.api.types import ChangeRequest
 from countersign.signatures.ssh_signature import Signature, SignatureRefused, verify
 from countersign.signatures.statement import render
 

@@ -35,8 +35,8 @@ from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
+from countersign.api.names import GROUP
 from countersign.kube.errors import CountersignError
-from countersign.resources.names import GROUP
 from countersign.signatures import passkey
 from countersign.signatures.ssh_key import (
     KeyFault,

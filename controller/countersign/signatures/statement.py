@@ -12,11 +12,11 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import Any, Final
 
+from countersign.api.digests import _is_ours, sha256
+from countersign.api.names import SIGNED_AS
+from countersign.api.protected_kinds import KINDS
+from countersign.api.types import Change, ChangeRequest, Target
 from countersign.kube.document import JsonObject, canonical, mapping, text
-from countersign.resources.digests import _is_ours, sha256
-from countersign.resources.guarded_kinds import KINDS
-from countersign.resources.names import SIGNED_AS
-from countersign.resources.types import Change, ChangeRequest, Target
 from countersign.signatures.ssh_key import KeyRefused, parse_public_key
 
 MAX_LINES: Final = 20

@@ -7,7 +7,7 @@ import hashlib
 from collections.abc import Iterable
 from typing import Final
 
-from countersign.resources.names import SIGNED_AS
+from countersign.api.names import SIGNED_AS
 
 _FIRST_LINE: Final = f"{SIGNED_AS}/list"
 """A statement begins with another line, so neither text can pass for the other."""

@@ -1,0 +1,1 @@
+"""The admission webhook: from an AdmissionReview to its response."""

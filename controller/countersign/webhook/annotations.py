@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from countersign.decision.answer import Answer, Reason
 from countersign.decision.decide import Permit, Verdict, Withhold
 from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Request
+from countersign.decision.response import Answer, Reason
 from countersign.decision.snapshot import Snapshot
 
 

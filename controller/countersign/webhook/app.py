@@ -16,14 +16,14 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from countersign.decision import refusal
-from countersign.decision.answer import Answer, Reason
+from countersign.api.names import HEARD, HEARTBEAT
+from countersign.decision import denial
 from countersign.decision.request import Request
+from countersign.decision.response import Answer, Reason
+from countersign.features.undo.history.recorder import Recorder
+from countersign.features.undo.history.webhook_configuration import PATH as HISTORY
 from countersign.http import posts
 from countersign.http.admission_review import decode, encode
-from countersign.policies.history import PATH as HISTORY
-from countersign.resources.names import HEARD, HEARTBEAT
-from countersign.webhook.recorder import Recorder
 
 PATH: Final = "/validate"
 DECISION: Final = 8.0
@@ -155,7 +155,7 @@ def reviewing(service: ReviewService, metrics: EndpointMetrics) -> posts.Answer:
             _log.exception("review %s: deciding failed, so it was refused", request.uid)
             return posts.Reply(
                 HTTPStatus.OK,
-                encode(request.uid, refusal.unable("an internal error; see the webhook's log.")),
+                encode(request.uid, denial.unable("an internal error; see the webhook's log.")),
                 decided=False,
             )
 
@@ -163,7 +163,7 @@ def reviewing(service: ReviewService, metrics: EndpointMetrics) -> posts.Answer:
 
 
 async def heartbeat(body: bytes) -> posts.Reply:
-    """Answer the operator's test requests (operator/outage.py).
+    """Answer the operator's test requests (operator/webhook_probe.py).
 
     These answers are not decisions: nothing is recorded, and only dry runs are allowed.
     """
@@ -173,6 +173,6 @@ async def heartbeat(body: bytes) -> posts.Reply:
         HTTPStatus.OK,
         encode(
             request.uid,
-            heard if request.dry_run else refusal.unable("only dry runs are answered here."),
+            heard if request.dry_run else denial.unable("only dry runs are answered here."),
         ),
     )

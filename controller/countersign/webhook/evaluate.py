@@ -7,8 +7,17 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
-from countersign.cluster_state.views import Question
-from countersign.decision.answer import Reason
+from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, fixed_losses
+from countersign.api.types import (
+    AgentIdentity,
+    Approval,
+    Losses,
+    Profile,
+    ProtectedEnvironment,
+    Reviewer,
+    Target,
+)
+from countersign.cache.views import Question
 from countersign.decision.classify import (
     Access,
     Deletion,
@@ -17,6 +26,14 @@ from countersign.decision.classify import (
     Setting,
     gives_up_address,
     stops,
+)
+from countersign.decision.config_changes import SettingHold, Writable, notes, setting_hold
+from countersign.decision.config_validation import (
+    NOTHING_FOUND,
+    Findings,
+    check_environment,
+    check_identity,
+    check_reviewer,
 )
 from countersign.decision.coverage import Hold
 from countersign.decision.decide import (
@@ -31,30 +48,13 @@ from countersign.decision.decide import (
 )
 from countersign.decision.emergency import glass_faults
 from countersign.decision.identify import Actor, Agent
-from countersign.decision.kept_data import kept_for, own_work_times
 from countersign.decision.registration import registration_is_closed
-from countersign.decision.replicas import as_asked
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.setting_changes import SettingHold, Writable, notes, setting_hold
-from countersign.decision.setting_validation import (
-    NOTHING_FOUND,
-    Findings,
-    check_environment,
-    check_identity,
-    check_reviewer,
-)
+from countersign.decision.response import Reason
+from countersign.decision.scale_to_zero import as_asked
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.undo_window import kept_for, own_work_times
 from countersign.kube.document import JsonObject, mapping, text
-from countersign.resources.guarded_kinds import NAMESPACES, REVIEWERS, fixed_losses
-from countersign.resources.types import (
-    AgentIdentity,
-    Approval,
-    Losses,
-    Profile,
-    ProtectedEnvironment,
-    Reviewer,
-    Target,
-)
 from countersign.signatures.statement import Act, act_of
 
 

@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from typing import Final
 
-from countersign.cluster_state.views import State
+from countersign.api.protected_kinds import NAMESPACES
+from countersign.cache.views import State
 from countersign.decision.identify import SERVICE_ACCOUNT, Agent
 from countersign.decision.labels import (
     Circumstances,
@@ -24,7 +25,6 @@ from countersign.kube.errors import UnableError
 from countersign.kube.owner import OWNER
 from countersign.policies.matching import lower
 from countersign.policies.shards import exact_usernames
-from countersign.resources.guarded_kinds import NAMESPACES
 
 _SECONDS: Final = 2.0
 

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
+from countersign.api import v1alpha1 as wire
+from countersign.api.types import AgentIdentity, Approval, ProtectedEnvironment, Reviewer
 from countersign.kube.document import JsonObject
 from countersign.policies.shards import deal
-from countersign.resources import schema as wire
-from countersign.resources.types import AgentIdentity, Approval, ProtectedEnvironment, Reviewer
 
 _SETTINGS: Final[
     Mapping[str, Callable[[JsonObject], AgentIdentity | Reviewer | ProtectedEnvironment]]

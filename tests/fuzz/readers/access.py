@@ -6,7 +6,7 @@ No answer allows anything, and an agent's impersonation is always denied.
 import json
 from typing import Final
 
-from countersign.escalation.authorizer.access_review import decode, encode
+from countersign.features.authorizer.access_review import decode, encode
 from countersign.http.admission_review import ReviewRefused
 from tests.fuzz.readers import Finding
 from tests.support.objects import KIRO

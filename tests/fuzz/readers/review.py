@@ -11,10 +11,10 @@ import logging
 from collections.abc import Mapping
 from typing import Any, Final
 
-from countersign.decision.answer import Answer, Reason
+from countersign.api.data_owners import DATA_OWNERS
 from countersign.decision.request import Operation, Request, UserInfo
+from countersign.decision.response import Answer, Reason
 from countersign.http.admission_review import ReviewRefused, decode, encode
-from countersign.resources.data_owners import DATA_OWNERS
 from tests.fuzz.asking import Alarm
 from tests.fuzz.documents import BUILTIN
 from tests.fuzz.oracle import Oracle

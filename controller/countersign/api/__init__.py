@@ -1,0 +1,1 @@
+"""Our custom resources, and the names and tables that all components share."""

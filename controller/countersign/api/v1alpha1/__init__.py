@@ -1,0 +1,46 @@
+"""Our five resources v1alpha1, and Namespaces: JSON to the core's types.
+
+Every `parse_*` raises WireError.
+"""
+
+from countersign.api.v1alpha1.agent_identity import AGENT_IDENTITY, parse_agent_identity
+from countersign.api.v1alpha1.approval import APPROVAL, parse_approval
+from countersign.api.v1alpha1.base import Kind, parse_meta, parse_namespace
+from countersign.api.v1alpha1.change_request import (
+    CHANGE_REQUEST,
+    parse_change_request,
+    render_change_request,
+)
+from countersign.api.v1alpha1.protected_environment import (
+    PROTECTED_ENVIRONMENT,
+    parse_environment,
+)
+from countersign.api.v1alpha1.reviewer import REVIEWER, parse_reviewer
+from countersign.kube.errors import WireError
+
+KINDS: tuple[Kind, ...] = (
+    AGENT_IDENTITY,
+    REVIEWER,
+    PROTECTED_ENVIRONMENT,
+    CHANGE_REQUEST,
+    APPROVAL,
+)
+
+__all__ = [
+    "AGENT_IDENTITY",
+    "APPROVAL",
+    "CHANGE_REQUEST",
+    "KINDS",
+    "PROTECTED_ENVIRONMENT",
+    "REVIEWER",
+    "Kind",
+    "WireError",
+    "parse_agent_identity",
+    "parse_approval",
+    "parse_change_request",
+    "parse_environment",
+    "parse_meta",
+    "parse_namespace",
+    "parse_reviewer",
+    "render_change_request",
+]

@@ -1,0 +1,233 @@
+"""AgentIdentity: who is an agent, and whose.
+
+And the subjects, which environments' `except` uses too.
+"""
+
+from typing import Annotated, Literal
+
+from pydantic import Field, ValidationError
+
+from countersign.api.suspension import ANNOTATION_RESUMED, MAX_REASON, is_suspended
+from countersign.api.types import AgentIdentity, Subject, SubjectKind, Suspension
+from countersign.api.v1alpha1.base import (
+    AGE,
+    ATOMIC,
+    SET,
+    WORD,
+    Closed,
+    Column,
+    Kind,
+    NamespaceName,
+    Status,
+    Time,
+    Username,
+    read,
+    rule,
+)
+from countersign.kube.document import JsonObject, mapping
+from countersign.kube.errors import WireError
+
+_Glob = Annotated[str, Field(min_length=1, max_length=1024)]
+
+
+class SubjectModel(Closed):
+    """One way to recognise a requester, in the shape of RBAC subjects.
+
+    All of its fields must match.
+    """
+
+    kind: Annotated[SubjectKind, Field(description="What `name` is the name of.")]
+    name: Annotated[
+        _Glob,
+        Field(
+            description="ServiceAccount: its name, or * for every account of the namespace. "
+            "User: an anchored glob with * and ?, for an agent in upper or lower case. Group: its exact name."
+        ),
+    ]
+    namespace: Annotated[
+        NamespaceName | None,
+        Field(description="The ServiceAccount's namespace; only for ServiceAccounts."),
+    ] = None
+    groups: Annotated[
+        tuple[Annotated[str, Field(min_length=1, max_length=256)], ...],
+        Field(
+            max_length=16,
+            description="Groups that the requester must hold as well, all of them.",
+            json_schema_extra=SET,
+        ),
+    ] = ()
+    extra: Annotated[
+        dict[
+            str,
+            Annotated[
+                tuple[_Glob, ...], Field(min_length=1, max_length=16, json_schema_extra=ATOMIC)
+            ],
+        ],
+        Field(
+            default_factory=dict,
+            max_length=16,
+            description="Extra values of the requester: for each key one of these globs must match.",
+        ),
+    ]
+
+    def subject(self) -> Subject:
+        return Subject(self.kind, self.name, self.namespace or "", self.groups, self.extra)
+
+
+# As rules on the list's items and not on the model, so that one sentence serves `subjects` and
+# `except`.
+SUBJECT_RULES = {
+    "x-kubernetes-validations": [
+        rule(
+            "(self.kind == 'ServiceAccount') == has(self.__namespace__)",
+            "a ServiceAccount needs its namespace, and nothing else has one",
+        ),
+        rule(
+            "self.kind != 'ServiceAccount' || self.name == '*' || "
+            "(size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))",
+            "a ServiceAccount is named in full, or by * alone for every account of its namespace",
+        ),
+    ]
+}
+SubjectItem = Annotated[SubjectModel, Field(json_schema_extra=SUBJECT_RULES)]
+
+
+class AgentIdentitySpec(Closed):
+    """Which requesters are this agent, and which people run it."""
+
+    sponsors: Annotated[
+        tuple[Username, ...],
+        Field(
+            max_length=64,
+            description="The people who run the agent: names of Reviewers, or usernames. They never sign for what it does.",
+            json_schema_extra=SET,
+        ),
+    ] = ()
+    sponsor_from: Annotated[
+        Literal["Username"] | None,
+        Field(
+            description="Username: the agent uses its human's own name, and that human is the sponsor."
+        ),
+    ] = None
+    subjects: Annotated[
+        tuple[SubjectItem, ...],
+        Field(
+            min_length=1,
+            max_length=256,
+            description="Who the agent is to the API server: any of these.",
+            json_schema_extra=ATOMIC,
+        ),
+    ]
+
+
+class SuspensionModel(Closed):
+    """Who has suspended the agent, and why. `kubectl countersign suspend` writes it."""
+
+    id: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=32,
+            pattern=WORD,
+            description=f"Random. The agent is resumed once the annotation {ANNOTATION_RESUMED} has this value.",
+        ),
+    ]
+    by: Annotated[
+        Username, Field(description="Who suspended the agent. The API server checks the name.")
+    ]
+    since: Annotated[Time, Field(description="When, by that person's clock.")]
+    reason: Annotated[
+        str, Field(max_length=MAX_REASON, description="Why. The agent reads it in each denial.")
+    ] = ""
+
+
+class AgentIdentityStatus(Status):
+    """What the operator has seen of this agent. `kubectl countersign doctor` explains it."""
+
+    bypasses: Annotated[
+        tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...],
+        Field(
+            max_length=16,
+            description="The open bypasses, the gravest first: who grants them, and the remedy.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    suspension: Annotated[
+        SuspensionModel | None,
+        Field(description="Set while the agent is suspended: the API server denies its writes."),
+    ] = None
+
+
+AGENT_IDENTITY = Kind(
+    kind="AgentIdentity",
+    plural="agentidentities",
+    short="agid",
+    description="Who is an agent, and whose: requests of these subjects are held back by protected environments until a second human has signed.",
+    spec=AgentIdentitySpec,
+    status=AgentIdentityStatus,
+    spec_extra={
+        "x-kubernetes-validations": [
+            rule(
+                "(has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)",
+                "an agent has a sponsor: name one in sponsors, or set sponsorFrom: Username",
+            )
+        ]
+    },
+    columns=(
+        Column("Sponsors", ".spec.sponsors", "The people who run the agent."),
+        Column(
+            "Sponsor-From",
+            ".spec.sponsorFrom",
+            "Where the sponsor comes from, if not from the list.",
+            wide=True,
+        ),
+        Column("Kind", ".spec.subjects[0].kind", "Kind of the first subject."),
+        Column("Namespace", ".spec.subjects[0].namespace", "Namespace of the first subject."),
+        Column("Subject", ".spec.subjects[0].name", "Name of the first subject."),
+        Column(
+            "Held",
+            '.status.conditions[?(@.type=="Held")].status',
+            "Whether this agent has no direct bypass of Countersign.",
+        ),
+        Column(
+            "Why",
+            '.status.conditions[?(@.type=="Held")].reason',
+            "The gravest bypass that is open.",
+        ),
+        Column(
+            "Suspended",
+            '.status.conditions[?(@.type=="Suspended")].status',
+            "True once the API server denies all writes of this agent.",
+        ),
+        Column("Suspended-By", ".status.suspension.by", "Who suspended the agent.", wide=True),
+        AGE,
+    ),
+)
+
+
+def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
+    """Raises WireError."""
+    meta, spec = read(AGENT_IDENTITY, AgentIdentitySpec, obj)
+    suspension, is_active = _suspension(obj, meta.name), is_suspended(obj)
+    return AgentIdentity(
+        meta=meta,
+        subjects=tuple(subject.subject() for subject in spec.subjects),
+        sponsors=spec.sponsors,
+        sponsor_from_username=spec.sponsor_from == "Username",
+        suspension=suspension if is_active else None,
+        ended_suspension=None if is_active else suspension,
+    )
+
+
+def _suspension(obj: JsonObject, name: str) -> Suspension | None:
+    """Raises WireError."""
+    written = mapping(obj, "status", "suspension")
+    if not written:
+        return None
+    try:
+        model = SuspensionModel.model_validate(written)
+    except ValidationError as error:
+        raise WireError(
+            f"{AGENT_IDENTITY.resource}/{name}: status.suspension is not valid; write it with `kubectl countersign suspend`"
+        ) from error
+    return Suspension(model.id, model.by, model.since, model.reason)

@@ -1,0 +1,101 @@
+"""Approval: one reviewer's signed verdict on one change request."""
+
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from countersign.api.names import GROUP, MOST_AT_ONCE
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Approval
+from countersign.api.v1alpha1.base import (
+    AGE,
+    ATOMIC,
+    IMMUTABLE,
+    LIST_LINE,
+    Closed,
+    Column,
+    Kind,
+    ObjectName,
+    Status,
+    read,
+)
+from countersign.kube.document import JsonObject
+
+_LONGEST_LINE: Final = 64 + 2 + 253  # the digest, two blanks, the name
+
+
+class ApprovalSpec(Closed):
+    """A verdict and its signature. Immutable: to withdraw an approval, reject the request."""
+
+    change_request: Annotated[ObjectName, Field(description="The name of the ChangeRequest.")]
+    reviewer: Annotated[ObjectName, Field(description="The name of the Reviewer who signed.")]
+    decision: Annotated[
+        ReviewerVerdict,
+        Field(
+            description="Approve or Reject. One rejection ends the request. Confirm: of your own request, by a touch."
+        ),
+    ]
+    comment: Annotated[
+        str,
+        Field(
+            max_length=1000,
+            description="Why. After a rejection the requester reads it in the status of the ChangeRequest.",
+        ),
+    ] = ""
+    signature: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=16_384,
+            description="What ssh-keygen -Y sign wrote over the change request's statement, with the signature namespace "
+            f"approve@{GROUP}, reject@{GROUP} or confirm@{GROUP}.",
+        ),
+    ]
+    statements: Annotated[
+        tuple[
+            Annotated[str, Field(min_length=1, max_length=_LONGEST_LINE, pattern=LIST_LINE)], ...
+        ],
+        Field(
+            max_length=MOST_AT_ONCE,
+            description="If one signature covers several change requests: the lines of the signed list, each a statement's SHA-256 and "
+            f"its change request's name. The signature namespace then ends in -list, as in approve-list@{GROUP}.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+
+
+class ApprovalStatus(Status):
+    """What the operator has seen of this signature."""
+
+
+APPROVAL = Kind(
+    kind="Approval",
+    plural="approvals",
+    short="appr",
+    description="One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or on the page.",
+    spec=ApprovalSpec,
+    status=ApprovalStatus,
+    spec_extra=IMMUTABLE,
+    selectable=(".spec.changeRequest", ".spec.reviewer"),
+    columns=(
+        Column("Decision", ".spec.decision", "The verdict."),
+        Column("Reviewer", ".spec.reviewer", "Who signed."),
+        Column("Change-Request", ".spec.changeRequest", "What was signed."),
+        Column("Comment", ".spec.comment", "Why.", wide=True),
+        AGE,
+    ),
+)
+
+
+def parse_approval(obj: JsonObject) -> Approval:
+    """Raises WireError."""
+    meta, spec = read(APPROVAL, ApprovalSpec, obj)
+    return Approval(
+        meta,
+        spec.change_request,
+        spec.reviewer,
+        spec.decision,
+        spec.comment,
+        spec.signature,
+        spec.statements,
+    )

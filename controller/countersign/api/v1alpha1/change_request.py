@@ -1,0 +1,429 @@
+"""ChangeRequest: the record made when a guarded change is refused; what a reviewer signs.
+
+The order of the spec's fields is the order of the statement (docs/signed-text.md): it
+cannot change any more.
+"""
+
+import re
+from typing import Annotated, Any, Literal
+
+from pydantic import Field, StrictInt
+
+from countersign.api.names import (
+    ANNOTATION_REPLICAS,
+    ANNOTATION_SPONSORS,
+    ANNOTATION_WITHDRAWN,
+    API_VERSION,
+    UNDONE,
+)
+from countersign.api.outcomes import Outcome, Use
+from countersign.api.types import Change, ChangeRequest, Cluster, Losses, Requester, Target
+from countersign.api.v1alpha1.base import (
+    AGE,
+    API_GROUP,
+    ATOMIC,
+    DIGEST,
+    IMMUTABLE,
+    Closed,
+    Column,
+    Count,
+    Kind,
+    Status,
+    Time,
+    list_map,
+    read,
+)
+from countersign.kube.document import JsonObject, items, strings, text
+from countersign.kube.times import parse_time, render_time
+
+_Uid = Annotated[str, Field(max_length=128)]
+_Digest = Annotated[str, Field(max_length=71, pattern=DIGEST)]
+_Name = Annotated[str, Field(min_length=1, max_length=253)]
+_Username = Annotated[str, Field(min_length=1, max_length=1024)]
+
+
+class ClusterModel(Closed):
+    """The cluster that this is about."""
+
+    name: Annotated[
+        str, Field(min_length=1, max_length=253, description="What people call the cluster.")
+    ]
+    uid: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=128,
+            description="The UID of its namespace kube-system, which identifies the cluster.",
+        ),
+    ]
+
+
+class TargetModel(Closed):
+    """The one object that would be changed."""
+
+    group: Annotated[
+        str,
+        Field(
+            max_length=253, pattern=API_GROUP, description='Its API group; "" is the core group.'
+        ),
+    ]
+    version: Annotated[
+        str, Field(min_length=1, max_length=63, description="The API version of the request.")
+    ]
+    resource: Annotated[
+        str, Field(min_length=1, max_length=128, description="Its resource, in the plural.")
+    ]
+    namespace: Annotated[
+        str,
+        Field(max_length=63, description="Its namespace; left out for a cluster-scoped object."),
+    ] = ""
+    name: Annotated[str, Field(min_length=1, max_length=512, description="Its name.")]
+    uid: Annotated[
+        _Uid,
+        Field(
+            description="Its UID: an object created later under the same name is another one. Left out for a CREATE."
+        ),
+    ] = ""
+
+
+class ChangeModel(Closed):
+    """What would change."""
+
+    old: Annotated[
+        _Digest, Field(description="Digest of the object as it is (UPDATE, DELETE).")
+    ] = ""
+    new: Annotated[
+        _Digest, Field(description="Digest of the object as it would be (UPDATE, CREATE).")
+    ] = ""
+    lines: Annotated[
+        tuple[Annotated[str, Field(max_length=512)], ...],
+        Field(
+            max_length=128,
+            description="The same for people: one change a line.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+
+
+class LossesModel(Closed):
+    """What nobody can rebuild.
+
+    What is left out was not counted. The webhook counts again before it allows the change.
+    """
+
+    volumes: Annotated[
+        Count | None, Field(description="PersistentVolumeClaims and their data.")
+    ] = None
+    load_balancers: Annotated[
+        Count | None, Field(description="LoadBalancer Services and their addresses.")
+    ] = None
+
+
+class RequesterModel(Closed):
+    """Who asked, and for whom."""
+
+    username: Annotated[
+        _Username, Field(description="The requester's name as the API server authenticated it.")
+    ]
+    key: Annotated[
+        str,
+        Field(
+            min_length=1, max_length=16_384, description="What tells this requester from others."
+        ),
+    ]
+    agents: Annotated[
+        tuple[_Name, ...],
+        Field(
+            max_length=64, description="The AgentIdentities that matched.", json_schema_extra=ATOMIC
+        ),
+    ] = ()
+    sponsors: Annotated[
+        tuple[_Username, ...],
+        Field(
+            max_length=256,
+            description="The people who run these agents; their signatures do not count.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+
+
+class ChangeRequestSpec(Closed):
+    """The change that was refused. Immutable, since people sign it."""
+
+    cluster: ClusterModel
+    operation: Annotated[
+        Literal["CREATE", "UPDATE", "DELETE"], Field(description="What was asked for.")
+    ]
+    target: TargetModel
+    change: ChangeModel = ChangeModel()
+    losses: LossesModel = LossesModel()
+    requester: RequesterModel
+    environments: Annotated[
+        tuple[_Name, ...],
+        Field(
+            max_length=256,
+            description="The environments that hold the change back.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    required: Annotated[StrictInt, Field(ge=1, le=21, description="How many people must sign.")]
+    round: Annotated[
+        StrictInt,
+        Field(
+            ge=1, le=2_147_483_647, description="Counts how often the same change was asked for."
+        ),
+    ]
+    expires_at: Annotated[Time, Field(description="Signatures count until then.")]
+    statement: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=131_072,
+            description="The text that a reviewer signs, made from the fields above; signatures are verified over the fields.",
+        ),
+    ]
+
+
+class SignatureModel(Closed):
+    """One person's signature that counts."""
+
+    reviewer: Annotated[_Name, Field(description="The Reviewer.")]
+    key: Annotated[str, Field(max_length=63, description="The name of the key.")] = ""
+    at: Annotated[Time | None, Field(description="When the Approval was created.")] = None
+
+
+class ReviewModel(Closed):
+    """What reviewers read about the target.
+
+    The operator reads it once, when the request is new. Signatures do not cover it.
+    """
+
+    at: Annotated[Time | None, Field(description="When the operator read it.")] = None
+    protected_from_people: Annotated[
+        bool, Field(description="Whether one of the request's environments holds people back, too.")
+    ] = False
+    use: Annotated[
+        Use, Field(description="The gravest way in which the target of a deletion is in use.")
+    ] = Use.UNKNOWN
+    in_use: Annotated[
+        str, Field(max_length=1024, description="The same in words: pods, Services, hosts, mounts.")
+    ] = ""
+    made_at: Annotated[Time | None, Field(description="When the target was created.")] = None
+    made_by: Annotated[
+        str, Field(max_length=1024, description="Who created it, if the API server has noted that.")
+    ] = ""
+    secrets: Annotated[
+        tuple[_Name, ...],
+        Field(
+            max_length=8,
+            description="Some Secrets that the workloads of a namespace name.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+
+
+class ChangeRequestStatus(Status):
+    """What the operator has seen of this request.
+
+    Nobody else writes it. It can end a round, and never allows anything.
+    """
+
+    impact: Annotated[
+        dict[str, Count],
+        Field(
+            default_factory=dict,
+            max_length=64,
+            description="The rebuildable objects that would be deleted with the target, by kind.",
+        ),
+    ]
+    losses: Annotated[
+        tuple[Annotated[str, Field(max_length=1024)], ...],
+        Field(
+            max_length=64,
+            description="The claims and load balancers that would be deleted, as they were when the request was new. Signatures cover spec.losses.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    kept: Annotated[
+        str,
+        Field(
+            max_length=2048,
+            description="How long data is kept after the deletion, so that people can undo it; and what is lost for good.",
+        ),
+    ] = ""
+    review: ReviewModel | None = None
+    approvals: Annotated[
+        tuple[SignatureModel, ...],
+        Field(
+            max_length=64,
+            description="The signatures that count now.",
+            json_schema_extra=list_map("reviewer"),
+        ),
+    ] = ()
+    # A printer column shows the first entry of a list, so this is a text.
+    signed: Annotated[
+        str,
+        Field(max_length=1024, description="How many of the required people have signed, and who."),
+    ] = ""
+    eligible_reviewers: Annotated[
+        tuple[_Name, ...],
+        Field(
+            max_length=1024,
+            description="The Reviewers whose signature would count.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    confirmer: Annotated[
+        str,
+        Field(
+            max_length=253,
+            description="The Reviewer who asked for this change, and who can let it through alone, by a touch.",
+        ),
+    ] = ""
+    message: Annotated[
+        str,
+        Field(
+            max_length=4096, description="The state in one sentence, with the reviewer's comment."
+        ),
+    ] = ""
+    # The default is true until the operator has written a status.
+    outcome: Annotated[Outcome, Field(description="The state.")] = Outcome.PENDING
+
+
+CHANGE_REQUEST = Kind(
+    kind="ChangeRequest",
+    plural="changerequests",
+    short="chreq",
+    description="A change that Countersign refused, and for which people can sign. Only the webhook creates it, when it refuses.",
+    spec=ChangeRequestSpec,
+    status=ChangeRequestStatus,
+    spec_extra=IMMUTABLE,
+    selectable=(".status.outcome", ".spec.target.name", ".spec.requester.username"),
+    columns=(
+        Column("Outcome", ".status.outcome", "The state."),
+        Column("Signed", ".status.signed", "How many of the required people have signed, and who."),
+        Column("Operation", ".spec.operation", "What was asked for.", wide=True),
+        Column("Resource", ".spec.target.resource", "The kind of its target."),
+        Column("Namespace", ".spec.target.namespace", "The target's namespace."),
+        Column("Target", ".spec.target.name", "The target's name."),
+        Column(
+            "Volumes", ".spec.losses.volumes", "How many volumes would be deleted.", type="integer"
+        ),
+        Column("Requester", ".spec.requester.username", "Who asked."),
+        Column("Sponsors", ".spec.requester.sponsors", "Who runs the agent, and cannot sign."),
+        Column("Expires", ".spec.expiresAt", "Until when signatures count."),
+        Column(
+            "Round", ".spec.round", "How often the same was asked for.", type="integer", wide=True
+        ),
+        Column("Message", ".status.message", "The state in one sentence.", wide=True),
+        AGE,
+    ),
+)
+
+
+def parse_change_request(obj: JsonObject) -> ChangeRequest:
+    """Raises WireError."""
+    meta, spec = read(CHANGE_REQUEST, ChangeRequestSpec, obj)
+    target, requester = spec.target, spec.requester
+    notes = strings(obj, "metadata", "annotations")
+    replicas = (
+        int(noted)
+        if re.fullmatch("[0-9]{1,10}", noted := notes.get(ANNOTATION_REPLICAS, ""))
+        else None
+    )
+    ended = (
+        items(obj, "status", "conditions")
+        if text(obj, "status", "outcome") == Outcome.EXPIRED
+        else ()
+    )
+    settled = next((each for each in ended if text(each, "type") == "Settled"), None)
+    return ChangeRequest(
+        meta=meta,
+        cluster=Cluster(spec.cluster.name, spec.cluster.uid),
+        operation=spec.operation,
+        target=Target(
+            group=target.group,
+            version=target.version,
+            resource=target.resource,
+            name=target.name,
+            namespace=target.namespace,
+            uid=target.uid,
+        ),
+        change=Change(spec.change.old, spec.change.new, spec.change.lines, replicas),
+        losses=Losses(spec.losses.volumes, spec.losses.load_balancers),
+        requester=Requester(
+            requester.username, requester.key, requester.agents, requester.sponsors
+        ),
+        environments=spec.environments,
+        required=spec.required,
+        round=spec.round,
+        expires_at=spec.expires_at,
+        statement=spec.statement,
+        executed=text(obj, "status", "outcome") == Outcome.EXECUTED,
+        undone=any(text(each, "type") == UNDONE for each in items(obj, "status", "conditions")),
+        expired_as=text(settled, "reason"),
+        expired_at=parse_time(since) if (since := text(settled, "lastTransitionTime")) else None,
+        withdrawn_by=notes.get(ANNOTATION_WITHDRAWN, ""),
+    )
+
+
+def render_change_request(request: ChangeRequest) -> dict[str, Any]:
+    """The whole object as the API server takes it at creation; what is absent is left out."""
+    target, requester = request.target, request.requester
+    notes = {
+        **(
+            {ANNOTATION_REPLICAS: str(request.change.replicas)}
+            if request.change.replicas is not None
+            else {}
+        ),
+        **(
+            {ANNOTATION_SPONSORS: "\n".join(request.sponsor_logins)}
+            if request.sponsor_logins
+            else {}
+        ),
+    }
+    return {
+        "apiVersion": API_VERSION,
+        "kind": CHANGE_REQUEST.kind,
+        "metadata": {"name": request.meta.name, **({"annotations": notes} if notes else {})},
+        "spec": {
+            "cluster": {"name": request.cluster.name, "uid": request.cluster.uid},
+            "operation": request.operation,
+            "target": {
+                "group": target.group,
+                "version": target.version,
+                "resource": target.resource,
+                **({"namespace": target.namespace} if target.namespace else {}),
+                "name": target.name,
+                **({"uid": target.uid} if target.uid else {}),
+            },
+            "change": {
+                **({"old": request.change.old} if request.change.old else {}),
+                **({"new": request.change.new} if request.change.new else {}),
+                **({"lines": list(request.change.lines)} if request.change.lines else {}),
+            },
+            "losses": {
+                **(
+                    {"volumes": request.losses.volumes}
+                    if request.losses.volumes is not None
+                    else {}
+                ),
+                **(
+                    {"loadBalancers": request.losses.load_balancers}
+                    if request.losses.load_balancers is not None
+                    else {}
+                ),
+            },
+            "requester": {
+                "username": requester.username,
+                "key": requester.key,
+                "agents": list(requester.agents),
+                "sponsors": list(requester.sponsors),
+            },
+            "environments": list(request.environments),
+            "required": request.required,
+            "round": request.round,
+            "expiresAt": render_time(request.expires_at),
+            "statement": request.statement,
+        },
+    }

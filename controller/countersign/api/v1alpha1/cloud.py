@@ -1,0 +1,57 @@
+"""An entry of an environment's `cloudAccounts`."""
+
+from typing import Annotated
+
+from pydantic import Field, StrictBool
+
+from countersign.api.cloud import ROLE_FORMS, USE_WITHIN, CloudAccount
+from countersign.api.v1alpha1.base import (
+    CLOUD_ROLE,
+    Closed,
+    Duration,
+    NamespaceName,
+    ObjectName,
+)
+
+
+class CloudAccountModel(Closed):
+    """A ServiceAccount whose tokens a cloud accepts."""
+
+    namespace: Annotated[NamespaceName, Field(description="The namespace of the ServiceAccount.")]
+    name: Annotated[ObjectName, Field(description="The name of the ServiceAccount.")]
+    role: Annotated[
+        str,
+        Field(max_length=256, pattern=CLOUD_ROLE, description=f"Who it is there: {ROLE_FORMS}."),
+    ]
+    audience: Annotated[
+        str,
+        Field(
+            min_length=1,
+            max_length=256,
+            description="The audience that the cloud expects in a token.",
+        ),
+    ]
+    session: Annotated[
+        Duration,
+        Field(
+            description="The longest session that the cloud gives for a token. Reviewers rely on it."
+        ),
+    ]
+    use_within: Annotated[
+        Duration | None, Field(description="How long signatures buy new tokens. Left out: 1h.")
+    ] = None
+    unsigned: Annotated[
+        StrictBool | None,
+        Field(description="Nobody has to sign. Only for a role that can delete nothing."),
+    ] = None
+
+    def account(self) -> CloudAccount:
+        return CloudAccount(
+            self.namespace,
+            self.name,
+            self.role,
+            self.audience,
+            self.session,
+            self.use_within or USE_WITHIN,
+            bool(self.unsigned),
+        )

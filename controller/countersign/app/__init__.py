@@ -1,0 +1,1 @@
+"""Settings and wiring of the webhook and the operator, and the list of optional features."""

@@ -1,0 +1,66 @@
+"""`countersign webhook`, `countersign operator` and `countersign serve-page`: what the pods of a
+cluster run, configured by COUNTERSIGN_* in the environment.
+"""
+
+import argparse
+import logging
+import os
+import sys
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.app.settings import Settings, SettingsError, read
+
+_UNUSABLE: Final = 2
+
+
+def webhook_command(arguments: Sequence[str]) -> int:
+    settings = _settings("webhook", arguments, listen="0.0.0.0:8443")
+    if settings is None:
+        return _UNUSABLE
+    from countersign.app.webhook import run_webhook  # noqa: PLC0415  # neither process loads the other
+
+    return run_webhook(settings)
+
+
+def operator_command(arguments: Sequence[str]) -> int:
+    settings = _settings("operator", arguments, listen="0.0.0.0:8080")
+    if settings is None:
+        return _UNUSABLE
+    from countersign.app.operator import run_operator  # noqa: PLC0415  # as above
+
+    return run_operator(settings)
+
+
+def page_command(arguments: Sequence[str]) -> int:
+    settings = _settings("serve-page", arguments, listen="0.0.0.0:8080")
+    if settings is None:
+        return _UNUSABLE
+    if not settings.page_host:
+        sys.stderr.write(
+            "COUNTERSIGN_PAGE_HOST is not set: give the host name at which people open the page.\n"
+        )
+        return _UNUSABLE
+    from countersign.features.web_ui.process import run_page  # noqa: PLC0415  # as above
+
+    return run_page(settings)
+
+
+def _settings(name: str, arguments: Sequence[str], *, listen: str) -> Settings | None:
+    """None if they are wrong; then stderr has the reason. Starts the log as well."""
+    argparse.ArgumentParser(
+        prog=f"countersign {name}",
+        description=f"Run the {name} of a cluster. The chart starts it in a pod, and configures it by COUNTERSIGN_* in the environment.",
+        allow_abbrev=False,
+    ).parse_args(arguments)
+    try:
+        settings = read(os.environ, listen=listen)
+    except SettingsError as error:
+        sys.stderr.write(f"{error}\n")
+        return None
+    logging.basicConfig(
+        stream=sys.stderr,
+        level=settings.log_level.upper(),
+        format="%(asctime)s %(levelname)-7s %(name)s: %(message)s",
+    )
+    return settings

@@ -1,0 +1,19 @@
+"""The version and the API client, for all processes."""
+
+from importlib.metadata import version
+
+from countersign.app.settings import Settings
+from countersign.kube.client import KubernetesApi
+from countersign.kube.clock import SystemClock
+
+VERSION = version("kubectl-countersign")
+
+
+def build_api(settings: Settings, process: str) -> KubernetesApi:
+    return KubernetesApi(
+        server=settings.api_server,
+        ca_file=settings.api_ca_file,
+        token_file=settings.token_file,
+        user_agent=f"countersign-{process}/{VERSION}",
+        clock=SystemClock(),
+    )

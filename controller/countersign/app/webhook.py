@@ -1,0 +1,225 @@
+"""Builds and runs the webhook's process."""
+
+import asyncio
+import logging
+import socket
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+import uvloop
+
+from countersign.api.names import DOOR
+from countersign.app.settings import Settings
+from countersign.app.shared import VERSION, build_api
+from countersign.cache.informer import Informer, WatchedState
+from countersign.cache.live_read import ApiLiveLook
+from countersign.cache.store import ClusterStore
+from countersign.certificates.serving import ServingCertificate
+from countersign.decision.limits import Bounds
+from countersign.decision_log.writer import StreamDecisionLog
+from countersign.features.authorizer.authorize import Authorizing
+from countersign.features.authorizer.endpoint import PATH, authorizing
+from countersign.features.authorizer.metrics import AccessCounters
+from countersign.features.undo.history.decision_overlap import Foresight
+from countersign.features.undo.history.follow_up import Road
+from countersign.features.undo.history.recorder import Recorder
+from countersign.http.posts import Answer, Counters
+from countersign.http.server import Server
+from countersign.kube.client import KubernetesApi
+from countersign.kube.clock import ServerClock, SystemClock
+from countersign.policies.label_webhook import PATH as LABEL
+from countersign.rbac.access_review import ApiAccess
+from countersign.rbac.cache import RightsBook
+from countersign.rbac.privileged_cache import LiveStrengths
+from countersign.webhook.agent_rules import Door
+from countersign.webhook.apiserver_probe import ApiServerProbe
+from countersign.webhook.app import application, reviewing
+from countersign.webhook.attempt_log import AttemptLog
+from countersign.webhook.change_request_client import ApiRequests
+from countersign.webhook.change_requests import Opening
+from countersign.webhook.dependencies import Outside
+from countersign.webhook.evaluate import Judge, Terms
+from countersign.webhook.labelling import Labeller
+from countersign.webhook.metrics import PrometheusMetrics
+from countersign.webhook.parsers import WireParsers
+from countersign.webhook.review import AtTheDoor, Review
+
+
+@dataclass(frozen=True, slots=True)
+class Webhook:
+    """The parts of the webhook's process. Close `api` at the end."""
+
+    api: KubernetesApi
+    watches: Informer
+    certificate: ServingCertificate
+    reach: ApiServerProbe
+    metrics: PrometheusMetrics
+    review: Review
+    history: Recorder | None
+    labeller: Labeller
+    attempts: AttemptLog
+    authorizer: Mapping[str, tuple[Counters, Answer]]
+
+
+def build_webhook(settings: Settings) -> Webhook:
+    """Call this inside the running event loop.
+
+    Raises OSError if the decision log is not writable.
+    """
+    clock = SystemClock()
+    api = build_api(settings, "webhook")
+    watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
+    state = WatchedState(watches, ClusterStore(settings.cluster_name, settings.page))
+    metrics = PrometheusMetrics(version=VERSION)
+    metrics.gauge(
+        "countersign_state_age_seconds",
+        "Seconds since the last sign of life of each kind's watch.",
+        "resource",
+        watches.ages,
+    )
+    metrics.gauge(
+        "countersign_clock_ahead_seconds",
+        "How far this process's clock is ahead of another's.",
+        "of",
+        lambda: {"kube-apiserver": api.clock_ahead.total_seconds()},
+    )
+    log = StreamDecisionLog(replica=settings.replica, version=VERSION, clock=clock)
+    outside = Outside(
+        state=state,
+        live=ApiLiveLook(api, state.snapshot, clock_ahead=lambda: api.clock_ahead),
+        clock=clock,
+        log=log,
+        metrics=metrics,
+        parsers=WireParsers(),
+    )
+    judge = Judge(
+        outside.parsers,
+        Terms(
+            cool_off=settings.cool_off,
+            our_namespace=settings.namespace,
+            profile=settings.profile,
+            glass_ahead=settings.glass_ahead,
+        ),
+    )
+    certificate = ServingCertificate(
+        api,
+        ServerClock(clock, lambda: api.clock_ahead),
+        namespace=settings.namespace,
+        name=settings.webhook_host,
+        period=settings.certificate_every.total_seconds(),
+        client_authorities=settings.client_authorities,
+    )
+    metrics.gauge(
+        "countersign_serving_certificate_expiry_timestamp_seconds",
+        "When the certificate that this replica serves expires (Unix time).",
+        "certificate",
+        certificate.ends,
+    )
+    requests = ApiRequests(api, lambda: log.position)
+    opening = Opening(
+        requests,
+        ttl=settings.request_ttl,
+        bounds=Bounds(settings.max_open_requests),
+        remember=settings.stale_after,
+    )
+    road = Road(api, outside, judge, namespace=settings.namespace).refusal
+    door = Door(
+        outside.live,
+        LiveStrengths(RightsBook(watches), ApiAccess(api)),
+        clock,
+        unkept=not settings.history_secrets,
+        namespace=settings.namespace,
+    )
+    recorder = Recorder(
+        api,
+        state,
+        clock,
+        metrics.registry,
+        namespace=settings.namespace,
+        is_decided=Foresight(
+            outside, judge, Review(outside, judge, opening, door), secrets=settings.history_secrets
+        ).is_decided,
+        road=road,
+        contents=settings.history_secrets,
+    )
+    history = recorder if settings.history else None
+    attempts = AttemptLog(state, clock, log, namespace=settings.namespace, history=settings.history)
+    return Webhook(
+        api=api,
+        watches=watches,
+        certificate=certificate,
+        reach=ApiServerProbe(api, clock),
+        metrics=metrics,
+        review=Review(replace(outside, history=history), judge, opening, door),
+        history=history,
+        labeller=Labeller(
+            api,
+            state,
+            namespace=settings.namespace,
+            secrets=not settings.history_secrets,
+            observe=attempts.record_unless_history_will,
+        ),
+        attempts=attempts,
+        authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
+    )
+
+
+def _authorizer(
+    settings: Settings, outside: Outside, metrics: PrometheusMetrics
+) -> Mapping[str, tuple[Counters, Answer]]:
+    counters = AccessCounters(metrics.registry)
+    service = Authorizing(
+        outside.state, outside.clock, outside.log, counters, our_namespace=settings.namespace
+    )
+    return {PATH: (counters, authorizing(service, counters))}
+
+
+_log = logging.getLogger(__name__)
+
+
+def run_webhook(settings: Settings) -> int:
+    """Serve until SIGTERM. Exit status 0 after a clean end."""
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        return runner.run(_serve(settings))
+
+
+async def _serve(settings: Settings) -> int:
+    parts = build_webhook(settings)
+    app = application(
+        parts.review,
+        parts.metrics,
+        ready=[parts.certificate.ready, parts.reach.ready],
+        others={
+            DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)),
+            LABEL: (None, parts.labeller.answer),
+            **parts.authorizer,
+        },
+        attempted=parts.attempts.record,
+        history=parts.history,
+        callers=frozenset(settings.client_names),
+    )
+    web = Server(app, parts.certificate.context, drain=settings.drain.total_seconds())
+    family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET
+    listening = socket.create_server((settings.listen_host, settings.listen_port), family=family)
+    background = [
+        asyncio.create_task(parts.watches.run(), name="watches"),
+        asyncio.create_task(parts.certificate.run(), name="certificate"),
+        asyncio.create_task(parts.reach.run(), name="reach"),
+    ]
+    serving = asyncio.create_task(web.serve(sockets=[listening]), name="server")
+    try:
+        done, _ = await asyncio.wait([serving, *background], return_when=asyncio.FIRST_COMPLETED)
+        for task in done - {serving}:
+            _log.critical(
+                "%s ended: stopping the webhook", task.get_name(), exc_info=task.exception()
+            )
+        web.should_exit = True
+        await serving
+        return 0 if serving in done else 1
+    finally:
+        for task in background:
+            task.cancel()
+        await asyncio.gather(*background, return_exceptions=True)
+        if parts.history:
+            await parts.history.finish()
+        await parts.api.close()

@@ -1,0 +1,109 @@
+"""The command line of every command: its help, and kubectl's own flags, which are handed on to
+kubectl.
+"""
+
+import argparse
+import shlex
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from typing import Final, NoReturn
+
+from countersign.cli.kubectl import Kubectl
+from countersign.cli.program_name import program
+from countersign.kube.clock import SystemClock
+from countersign.kube.durations import parse_duration
+
+_FLAGS: Final = (
+    ("--context", "NAME", "the context to use, instead of the current one"),
+    ("--kubeconfig", "FILE", "the kubeconfig to use"),
+    ("--as", "USERNAME", "impersonate this user"),
+    ("--as-group", "GROUP", "impersonate this group too (repeatable)"),
+    ("--request-timeout", "TIME", "how long to wait for one answer, such as 10s"),
+)
+
+
+def command_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
+    """A parser with kubectl's flags.
+
+    `examples`: lines with a command and its purpose; `{program}` stands for the program name that
+    people typed.
+    """
+    parser = argparse.ArgumentParser(
+        prog=f"{program()} {name}".strip(),
+        description=description,
+        epilog=f"Examples:\n{examples.format(program=program())}" if examples else None,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,
+    )
+    flags = parser.add_argument_group("kubectl's flags")
+    for flag, metavar, text in _FLAGS:
+        flags.add_argument(
+            flag, action="append", default=[], metavar=metavar, help=text, dest=_destination(flag)
+        )
+    return parser
+
+
+def parts_parser(name: str, description: str, parts: Sequence[str]) -> argparse.ArgumentParser:
+    """A parser for a command that has subcommands."""
+    parser = argparse.ArgumentParser(
+        prog=f"{program()} {name}",
+        description=f"{description[:1].upper()}{description[1:]}.",
+        allow_abbrev=False,
+    )
+    parser.add_argument("what", choices=parts, help="each has its own --help")
+    return parser
+
+
+def divided(arguments: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
+    """Our own arguments, and the command after `--`."""
+    at = arguments.index("--") if "--" in arguments else len(arguments)
+    return arguments[:at], arguments[at + 1 :]
+
+
+def ask_for_dashes(
+    parser: argparse.ArgumentParser, arguments: Sequence[str], first: str
+) -> NoReturn:
+    """End with the line that was meant. `first`: the word with which the command begins."""
+    at = arguments.index(first)
+    meant = shlex.join([*arguments[:at], "--", *arguments[at:]])
+    parser.error(f"put two dashes before the command: {parser.prog} {meant}")
+
+
+def flags_of(options: argparse.Namespace) -> tuple[str, ...]:
+    """The flags for kubectl, as they were given."""
+    return tuple(
+        f"{flag}={value}" for flag, _, _ in _FLAGS for value in getattr(options, _destination(flag))
+    )
+
+
+def kubectl_of(options: argparse.Namespace) -> Kubectl:
+    return Kubectl(flags_of(options))
+
+
+def contexts_of(options: argparse.Namespace) -> list[Kubectl]:
+    """One for each --context, for commands that take several.
+
+    Without one, the current context's.
+    """
+    name = _destination("--context")
+    chosen = [[each] for each in dict.fromkeys(getattr(options, name))] or [[]]
+    return [
+        kubectl_of(argparse.Namespace(**{**vars(options), name: context})) for context in chosen
+    ]
+
+
+def duration(written: str) -> timedelta:
+    """The `type` of a flag such as --expire-in 30d."""
+    try:
+        return parse_duration(written)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def ago(written: str) -> datetime:
+    """The `type` of a flag such as --since 7d."""
+    return SystemClock().now() - duration(written)
+
+
+def _destination(flag: str) -> str:
+    return "kubectl" + flag.replace("-", "_")

@@ -1,0 +1,1 @@
+"""The plugin's core commands. Each optional feature brings its own."""

@@ -1,0 +1,263 @@
+"""`kubectl countersign add reviewer`: registers a person who may sign."""
+
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from countersign.api.names import API_VERSION, RBAC
+from countersign.api.usernames import folded
+from countersign.cli.apply import add_flags, is_dry_run, submit, united_keys
+from countersign.cli.arguments import command_parser, duration, kubectl_of
+from countersign.cli.commands.add_agent import agent_command
+from countersign.cli.kubectl import Cluster, list_all
+from countersign.cli.request_names import REVIEWERS
+from countersign.cli.resource_names import reviewer_name
+from countersign.cli.terminal import Terminal, dim, yellow
+from countersign.features.cloud.add_account import cloud_account_command
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
+from countersign.kube.errors import CountersignError
+
+if TYPE_CHECKING:
+    from countersign.cli.public_keys import Expiry, FoundKey
+
+_REVIEWER_ROLE: Final = "countersign-reviewer"
+
+_REVIEWER_EXAMPLES: Final = """\
+  {program} add reviewer bob@example.com --keys https://github.com/bob.keys --team sre
+  {program} add reviewer bob --username bob@example.com --keys bob.pub
+  {program} add reviewer bob --keys new.pub              add a key for a registered person
+  {program} add reviewer bob --keys new.pub --replace    replace all old keys with a new one
+  {program} add reviewer bob --keys 'sk-ecdsa… AAAA…'    register a passkey for the page
+  {program} add reviewer dave --keys sk.pub --confirming       what dave touches to delete something himself
+  {program} add reviewer bob --renew                     let that passkey count for another 90 days"""
+
+
+def add_command(arguments: Sequence[str]) -> int:
+    """The first argument says what to add."""
+    what, *rest = arguments
+    return {
+        "reviewer": _reviewer_command,
+        "agent": agent_command,
+        "cloud-account": cloud_account_command,
+    }[what](rest)
+
+
+def _reviewer_command(arguments: Sequence[str]) -> int:
+    parser = command_parser(
+        "add reviewer",
+        "Register a person who may sign, or add keys to one who is registered.",
+        _REVIEWER_EXAMPLES,
+    )
+    parser.add_argument(
+        "name", metavar="NAME", help="the person's username, or the name of a Reviewer"
+    )
+    which = parser.add_mutually_exclusive_group(required=True)
+    which.add_argument(
+        "--keys",
+        metavar="FILE|URL|LINE",
+        help="public keys: a file, an https address, or the line itself",
+    )
+    which.add_argument(
+        "--renew",
+        action="store_true",
+        help="let the passkeys of a registered person count for longer",
+    )
+    parser.add_argument(
+        "--expire-in",
+        type=duration,
+        metavar="TIME",
+        help="how long the keys count, such as 30d (passkeys: 90d)",
+    )
+    parser.add_argument(
+        "--username",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="what `kubectl auth whoami` says (repeatable)",
+    )
+    parser.add_argument(
+        "--team",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="a team that this person signs for (repeatable)",
+    )
+    parser.add_argument(
+        "--confirming",
+        action="store_true",
+        help="keys that this person touches for their own changes, and for no others",
+    )
+    parser.add_argument("--replace", action="store_true", help="remove the person's other keys")
+    add_flags(parser)
+    options = parser.parse_args(arguments)
+    from countersign.cli.public_keys import Expiry  # noqa: PLC0415  # cryptography and TLS take long to load
+
+    if options.confirming and (options.renew or options.replace):
+        parser.error("--confirming adds keys: leave out --renew and --replace")
+    if options.renew and options.replace:
+        parser.error("--renew keeps all keys: leave out --replace")
+    if options.replace and (options.username or options.team):
+        parser.error("--replace changes only keys: leave out --username and --team")
+    live = (
+        {}
+        if is_dry_run(options) and not (options.replace or options.renew)
+        else registered(kubectl_of(options), options.name)
+    )
+    notes, expiry = Terminal(sys.stderr), Expiry.of(options.expire_in, SystemClock().now())
+    if options.renew:
+        return submit(options, [renewed(options.name, live, expiry)])
+    if options.replace:
+        return submit(
+            options,
+            [with_other_keys(options.name, options.keys, live, notes, expiry)],
+            replace=True,
+        )
+    documents = reviewer_documents(
+        options.name,
+        options.keys,
+        options.username,
+        options.team,
+        live,
+        notes,
+        expiry,
+        confirming=options.confirming,
+    )
+    return submit(options, documents)
+
+
+def renewed(name: str, live: JsonObject, expiry: "Expiry") -> Json:
+    """The Reviewer's passkeys with a later end. Raises CountersignError if there are none."""
+    from countersign.cli.public_keys import passkeys_of  # noqa: PLC0415  # as above
+
+    passkeys = {field: passkeys_of(live, field) for field in ("keys", "confirmingKeys")}
+    if not any(passkeys.values()):
+        raise CountersignError(
+            f"{name} has no passkey. To register one: add reviewer {name} --keys 'LINE', with the line that the page shows."
+        )
+    later = {
+        field: [{**key, "notAfter": expiry.passkeys} for key in keys]
+        for field, keys in passkeys.items()
+        if keys
+    }
+    return _reviewer(name_of(live), **later)
+
+
+def registered(cluster: Cluster, name: str) -> JsonObject:
+    """The Reviewer with this username, else the one with this name.
+
+    Empty if there is none. Raises KubectlError.
+    """
+    reviewers = list_all(cluster, REVIEWERS)
+    called = {name_of(each): each for each in reviewers}
+    return next(
+        (each for each in reviewers if _is_username(name, each)),
+        called.get(name) or called.get(reviewer_name(name)) or {},
+    )
+
+
+def reviewer_documents(
+    name: str,
+    source: str,
+    usernames: Sequence[str],
+    teams: Sequence[str],
+    live: JsonObject,
+    notes: Terminal,
+    expiry: "Expiry",
+    *,
+    confirming: bool = False,
+) -> list[JsonObject]:
+    """The Reviewer, and a binding to read change requests and send approvals.
+
+    `live`: the existing Reviewer. Raises CountersignError.
+    """
+    from countersign.cli.public_keys import entries  # noqa: PLC0415  # cryptography and TLS take long to load
+
+    short = name_of(live) or reviewer_name(name)
+    _check_person(name, live)
+    if not live and not folded(name).startswith(short):
+        notes.say(
+            dim(
+                f"This person's Reviewer is called {short}. To choose its name: add reviewer NAME --username {name}"
+            )
+        )
+    known = (name_of(live), *items(live, "spec", "usernames"))
+    names = list(usernames) or ([] if name in known else [name])
+    field = "confirmingKeys" if confirming else "keys"
+    spec = {
+        "usernames": names,
+        "teams": list(teams),
+        field: entries(_found(source, notes), items(live, "spec", field), expiry),
+    }
+    documents: list[JsonObject] = [
+        _reviewer(short, **{name: value for name, value in spec.items() if value})
+    ]
+    if names:
+        documents.append(
+            {
+                "apiVersion": f"{RBAC}/v1",
+                "kind": "ClusterRoleBinding",
+                "metadata": {"name": f"reviewer-{short}"},
+                "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": _REVIEWER_ROLE},
+                "subjects": [
+                    {"apiGroup": RBAC, "kind": "User", "name": username} for username in names
+                ],
+            }
+        )
+    return documents
+
+
+def with_other_keys(
+    name: str, source: str, live: JsonObject, notes: Terminal, expiry: "Expiry"
+) -> Json:
+    """The Reviewer `live` with these keys and no others. Raises CountersignError."""
+    from countersign.cli.public_keys import divided, entries, fingerprint  # noqa: PLC0415  # as above
+
+    if not live:
+        raise CountersignError(
+            f"There is no Reviewer {reviewer_name(name)}. To register this person, leave out --replace."
+        )
+    _check_person(name, live)
+    short = name_of(live)
+    found = _found(source, notes)
+    kept, removed = divided(items(live, "spec", "keys"), found)
+    for key in removed:
+        notes.say(yellow("Removes: "), f"{fingerprint(key)} {text(key, 'name')}")
+    if removed:
+        notes.say(
+            "Signatures by removed keys no longer count.\n"
+            "Once registration is closed, other people must sign for a new key. Until they have, the old keys stay.\n"
+            f"If an old key has leaked, remove it now. That needs no signatures: kubectl edit {REVIEWERS} {short}"
+        )
+    return _reviewer(
+        short, **{**mapping(live, "spec"), "keys": united_keys(kept, entries(found, kept, expiry))}
+    )
+
+
+def _check_person(name: str, live: JsonObject) -> None:
+    """Raises CountersignError if the Reviewer of that name is somebody else."""
+    if live and name != name_of(live) and not _is_username(name, live):
+        raise CountersignError(
+            f"There is a Reviewer {name_of(live)} already, with other usernames. If this is somebody else, choose another name: "
+            f"add reviewer OTHER --username {name}"
+        )
+
+
+def _is_username(name: str, reviewer: JsonObject) -> bool:
+    return folded(name) in map(folded, items(reviewer, "spec", "usernames"))
+
+
+def _found(source: str, notes: Terminal) -> Sequence["FoundKey"]:
+    """The keys, shown by their fingerprints. Raises CountersignError."""
+    from countersign.cli.public_keys import keys_at  # noqa: PLC0415  # as above
+
+    found = keys_at(source)
+    for sentence in found.refused:
+        notes.say(yellow("Left out: "), sentence)
+    for comment, key in found.keys:
+        notes.say(dim(f"{key.fingerprint} {comment or key.type}"))
+    return found.keys
+
+
+def _reviewer(name: str, **spec: object) -> Json:
+    return {"apiVersion": API_VERSION, "kind": "Reviewer", "metadata": {"name": name}, "spec": spec}

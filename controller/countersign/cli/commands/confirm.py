@@ -1,0 +1,165 @@
+"""`kubectl countersign confirm` and `delete`: people let their own changes through by touching a
+key, where an environment accepts that.
+"""
+
+import re
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from countersign.api.outcomes import Outcome, ReviewerVerdict
+from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.commands.approve import sign_all
+from countersign.cli.commands.signing import check_own
+from countersign.cli.kubectl import Cluster, KubectlError, at_once, list_all, username_of
+from countersign.cli.program_name import program
+from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, each_by_itself, find
+from countersign.cli.ssh import data_of, own_keys
+from countersign.cli.terminal import Terminal
+from countersign.kube.api import Clock
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.errors import CountersignError
+from countersign.presentation.change_requests import message_of, outcome_of, reviewer_of
+
+_CONFIRM_EXAMPLES: Final = "  {program} confirm delete-namespace-payments-3f9a1c2e"
+_DELETE_EXAMPLES: Final = """\
+  {program} delete namespace payments
+  {program} delete deployment web --namespace shop    any arguments of kubectl delete"""
+_HELD: Final = re.compile(r"WAITING FOR A PERSON'S TOUCH: (\S+)\. ")
+_SOON: Final = "SIGNED, BUT NOT KEPT YET"
+"""The operator first keeps the data, which takes some seconds."""
+_PATIENCE: Final = 120.0
+_POLL: Final = 1.0
+
+
+def confirm_command(arguments: Sequence[str]) -> int:
+    parser = command_parser(
+        "confirm",
+        "Let your own change through by touching your key. Then send the refused request again.",
+        _CONFIRM_EXAMPLES,
+    )
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+    )
+    parser.add_argument("--key", type=Path, metavar="FILE", help="touch this SSH key")
+    options = parser.parse_args(arguments)
+    return confirm(kubectl_of(options), options.names, Terminal(), SystemClock(), options.key)
+
+
+def delete_command(arguments: Sequence[str]) -> int:
+    parser = command_parser(
+        "delete",
+        "Delete something as kubectl does, and confirm it by touching your key if that is needed.",
+        _DELETE_EXAMPLES,
+    )
+    parser.usage = f"{parser.prog} KIND NAME... [FLAGS]"
+    parser.add_argument("what", nargs="*", metavar="ARGUMENT", help="as for kubectl delete")
+    options, flags = parser.parse_known_args(arguments)
+    if not (options.what or flags):  # --filename=FILE names something, too
+        parser.error("say what to delete, such as: namespace payments")
+    return delete(kubectl_of(options), arguments, Terminal(), SystemClock())
+
+
+def delete(cluster: Cluster, arguments: Sequence[str], terminal: Terminal, clock: Clock) -> int:
+    """`arguments`: those of kubectl delete. Raises CountersignError."""
+    confirmed, is_told, end = False, False, clock.monotonic()
+    while True:
+        try:
+            cluster.show("delete", *arguments, *(["--ignore-not-found"] if confirmed else []))
+        except KubectlError as error:
+            names = list(dict.fromkeys(_HELD.findall(error.answer)))
+            if confirmed and _SOON in error.answer and clock.monotonic() < end:
+                if not is_told:
+                    terminal.say(
+                        "Countersign first keeps the data, so that the deletion can be undone."
+                    )
+                is_told = True
+                time.sleep(_POLL)
+                continue
+            if confirmed or not names:
+                raise
+            if status := confirm(cluster, names, terminal, clock):
+                return status
+            confirmed, end = True, clock.monotonic() + _PATIENCE
+        else:
+            return 0
+
+
+def confirm(
+    cluster: Cluster,
+    names: Sequence[str],
+    terminal: Terminal,
+    clock: Clock,
+    key: Path | None = None,
+) -> int:
+    """By a key at this machine, else by a passkey on the page. Raises CountersignError."""
+    reviewer, here = at_once(lambda: _me(cluster), own_keys)
+    keys = items(reviewer, "spec", "confirmingKeys")
+    if not keys:
+        raise CountersignError(
+            "You have no key that confirms your own changes. A platform engineer can register one that you touch, and a second person signs for it:\n"
+            f"{program()} add reviewer YOU --confirming --keys FILE"
+        )
+    hosts = dict.fromkeys(filter(None, (_host(text(each, "publicKey")) for each in keys)))
+    if (
+        key is None
+        and hosts
+        and not {each.data for each in here.keys if each.can_sign}
+        & {data_of(text(each, "publicKey")) for each in keys}
+    ):
+        return _on_the_page(cluster, names, name_of(reviewer), next(iter(hosts)), terminal, clock)
+    return sign_all(ReviewerVerdict.CONFIRM, names, cluster, terminal, clock.now(), key=key)
+
+
+def _me(cluster: Cluster) -> JsonObject:
+    username, reviewers = at_once(
+        lambda: username_of(cluster), lambda: list_all(cluster, REVIEWERS)
+    )
+    return reviewer_of(username, reviewers)
+
+
+def _host(public_key: str) -> str:
+    from countersign.signatures.ssh_key import KeyRefused, parse_public_key  # noqa: PLC0415  # cryptography takes long to load
+
+    try:
+        return parse_public_key(public_key).site
+    except KeyRefused:
+        return ""
+
+
+def _on_the_page(
+    cluster: Cluster, names: Sequence[str], me: str, host: str, terminal: Terminal, clock: Clock
+) -> int:
+    """Wait until the person has touched their passkey there.
+
+    Returns 1 if they did not, or if one of the changes is not theirs to confirm.
+    """
+    asked: list[str] = []
+
+    def choose(request: JsonObject) -> int:
+        if outcome_of(request) == Outcome.PENDING:
+            check_own(me, request)
+        asked.append(name_of(request))
+        return 0
+
+    worst = each_by_itself(find(cluster, names), choose)
+    if not asked:
+        return worst
+    terminal.say("Your key is a passkey. Read the request and touch it here:")
+    for name in asked:
+        terminal.say(f"  https://{host}/requests/{name}")
+    end = clock.monotonic() + _PATIENCE
+    while True:
+        requests = [cluster.read("get", CHANGE_REQUESTS, name) for name in asked]
+        outcomes = set(map(outcome_of, requests))
+        if Outcome.PENDING not in outcomes or clock.monotonic() >= end:
+            break
+        time.sleep(_POLL)
+    terminal.say("\n".join(filter(None, map(message_of, requests))))
+    if Outcome.PENDING in outcomes:
+        terminal.say(
+            "Nothing was changed. You can still confirm it there, and then send the refused request again."
+        )
+    return worst if outcomes <= {Outcome.APPROVED, Outcome.EXECUTED} else 1

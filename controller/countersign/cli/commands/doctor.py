@@ -1,0 +1,401 @@
+"""`kubectl countersign doctor`: checks whether protection is in force, and lists open problems.
+
+A dry run proves the protection. Other findings come from the operator's reports, and from
+doctor_setup.py.
+"""
+
+import json
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict, replace
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
+from countersign.api.retention import HISTORY_WRITABLE
+from countersign.cli.accounts import absent_accounts, names_of
+from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.commands.doctor_labels import check_labelling
+from countersign.cli.commands.doctor_setup import (
+    NAMED,
+    Finding,
+    State,
+    check_accounts,
+    check_empty,
+    check_log_collector,
+    check_operator,
+    check_owners,
+    check_people,
+    check_pods,
+    check_protect,
+    without_namespaces,
+)
+from countersign.cli.kubectl import (
+    Cluster,
+    KubectlError,
+    at_once,
+    list_all,
+    list_if_allowed,
+)
+from countersign.cli.suspended_agents import check_suspensions
+from countersign.cli.terminal import Terminal, bold, green, red, yellow
+from countersign.features.autorun.tool_identities import coverage
+from countersign.features.cloud.checks import open_doors
+from countersign.features.undo.cli.history_health import check_store
+from countersign.features.undo.history.entry import store_of
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import (
+    JsonObject,
+    items,
+    mapping,
+    name_of,
+    namespace_of,
+    text,
+)
+from countersign.kube.words import listed
+from countersign.rbac.bypasses import BYPASSES
+
+_EXAMPLES: Final = """\
+  {program} doctor            check the cluster, for example after installing
+  {program} doctor --strict   in CI: also fail while an agent can bypass Countersign
+  {program} doctor -o json    the same for a script, which can also read the exit status
+"""
+_OPERATOR: Final = "--field-selector=metadata.name=countersign-operator"
+_GOOD_IF_FALSE: Final = frozenset({"LockedDown", "GlassBroken"})
+_AGAIN: Final = "run this again in a few seconds"
+_REMEDIES: Final = {
+    "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
+    "GlassBroken": f"if nobody agreed to this, take spec.glass out of the environment default: {MANUAL}operations.md#countersignglassbroken",
+    "Held": _AGAIN,
+    "RightsOfPeople": f"start it with `run`, which checks the login: {MANUAL}posture.md#logins-with-a-persons-rights",
+}
+"""By a condition's reason or type. Used if the operator's own sentence names no remedy."""
+_CHARTS_OWN: Final = "system-namespaces"
+"""The chart creates it for kube-system and the like.
+
+With a selector in `default`, it may have none of them.
+"""
+_REPORTED: Final = {"environment": frozenset({"InForce"}), "agent": frozenset({"InForce", "Held"})}
+"""Without these conditions, the operator has not checked the environment or agent yet."""
+_INDIRECT: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
+
+
+def doctor_command(arguments: Sequence[str]) -> int:
+    """Exit status 0: protection is in force. 1: it is not, or that could not be proven.
+
+    With `--strict`, an open bypass also gives 1.
+    """
+    parser = command_parser(
+        "doctor",
+        "Check whether protection is in force, which problems are open, and what to do about them.",
+        _EXAMPLES,
+    )
+    parser.add_argument("-o", "--output", choices=["json"], help="print the findings as JSON")
+    parser.add_argument(
+        "--strict",
+        action="store_true",
+        help="also exit with status 1 if a bypass is open, or could not be ruled out",
+    )
+    options = parser.parse_args(arguments)
+    findings = examine(kubectl_of(options), SystemClock().now())
+    findings += [
+        Finding(State.CHECK if each.remedy else State.OK, *each, bypass=bool(each.remedy))
+        for each in coverage()
+    ]
+    bypasses = sum(finding.bypass for finding in findings)
+    in_force = all(finding.state is not State.FAILED for finding in findings)
+    terminal = Terminal()
+    if options.output:
+        terminal.say(
+            json.dumps(
+                {
+                    "inForce": in_force,
+                    "openBypasses": bypasses,
+                    "findings": [asdict(finding) for finding in findings],
+                },
+                indent=2,
+            )
+        )
+    else:
+        show(findings, terminal)
+        terminal.say("")
+        terminal.say(bold("Summary: "), summary(findings))
+    return 0 if in_force and not (options.strict and bypasses) else 1
+
+
+def summary(findings: Sequence[Finding]) -> str:
+    count = Counter(finding.state for finding in findings)
+    counted = f"{count[State.OK]} OK, {count[State.CHECK]} to check, {count[State.FAILED]} failed."
+    if count[State.FAILED]:
+        return f"{counted} Protection is missing or not proven: start with the first FAILED line."
+    if bypasses := sum(finding.bypass for finding in findings):
+        return f"{counted} The dry run was denied, but agents may bypass Countersign: see the {bypasses} marked [bypass]."
+    return f"{counted} The dry run was denied, and no direct bypass was found."
+
+
+def show(findings: Iterable[Finding], terminal: Terminal) -> None:
+    colour = {State.OK: green, State.CHECK: yellow, State.FAILED: red}
+    for finding in findings:
+        terminal.say(
+            colour[finding.state](f"{finding.state.upper():<8}"),
+            finding.message,
+            yellow(" [bypass]" if finding.bypass else ""),
+        )
+        for detail in finding.details:
+            terminal.say(f"{'':<10}{detail}")
+        if finding.remedy:
+            terminal.say(f"{'':<8}", bold("Remedy: "), finding.remedy)
+
+
+def examine(cluster: Cluster, now: datetime) -> list[Finding]:
+    """The proof comes first. Raises KubectlError if Countersign's own objects cannot be read."""
+    environments, identities, *others = at_once(
+        partial(list_all, cluster, f"protectedenvironments.{GROUP}"),
+        partial(list_all, cluster, f"agentidentities.{GROUP}"),
+        partial(list_if_allowed, cluster, "namespaces"),
+        partial(list_if_allowed, cluster, "clusterrolebindings", _OPERATOR),
+        partial(
+            list_if_allowed, cluster, "leases.coordination.k8s.io", "--all-namespaces", _OPERATOR
+        ),
+        partial(
+            list_if_allowed,
+            cluster,
+            "deployments.apps",
+            "--all-namespaces",
+            "--selector=app.kubernetes.io/part-of=countersign",
+        ),
+        partial(list_if_allowed, cluster, "daemonsets.apps", "--all-namespaces"),
+        partial(
+            list_all, cluster, f"changerequests.{GROUP}", "--field-selector=status.outcome=Approved"
+        ),
+        partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
+    )
+    namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
+    accounts = names_of(service_accounts)
+    # The binding names our namespace. An agent could create a Lease of our name anywhere.
+    own_namespace = next(
+        (
+            text(subject, "namespace")
+            for each in bindings or ()
+            for subject in items(each, "subjects")
+        ),
+        "countersign",
+    )
+    avoid = {own_namespace, *(text(request, "spec", "target", "name") for request in approved)}
+    absent = (
+        {}
+        if accounts is None
+        else {name_of(each): absent_accounts(each, accounts) for each in identities}
+    )
+    # An agent that exists proves more.
+    identities = sorted(identities, key=lambda each: bool(absent.get(name_of(each))))
+    empty = set() if namespaces is None else without_namespaces(environments, namespaces)
+    people = check_people([each for each in environments if name_of(each) not in empty])
+    ours = [each for each in deployments or () if namespace_of(each) == own_namespace]
+    proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
+    return [
+        proof,
+        # Without a proof, do not claim that people are held back.
+        *([] if proof.state is State.FAILED and people.state is State.OK else [people]),
+        *(
+            ()
+            if proof.state is State.FAILED
+            else check_labelling(cluster, identities, own_namespace)
+        ),
+        *check_accounts(absent, accounts),
+        *check_operator(None if bindings is None else leases, own_namespace, now),
+        *check_pods(ours, own_namespace),
+        *_conditions(environments, "environment"),
+        *check_empty(sorted(empty - {_CHARTS_OWN})),
+        *check_protect(environments),
+        *check_owners(namespaces or (), ours),
+        *_conditions(identities, "agent"),
+        *check_suspensions(identities),
+        *_bypasses(identities),
+        *_history(identities, store_of(own_namespace)),
+        *check_store(environments, store_of(own_namespace)),
+        *_accounts(environments),
+        *(
+            Finding(State.CHECK, *each, bypass=True)
+            for each in open_doors(service_accounts or (), environments, namespaces or ())
+        ),
+        check_log_collector(collectors, own_namespace),
+    ]
+
+
+def _proof(
+    cluster: Cluster,
+    environments: Sequence[JsonObject],
+    identities: Sequence[JsonObject],
+    namespaces: Sequence[JsonObject],
+    avoid: set[str],
+    own_namespace: str,
+) -> Finding:
+    from countersign.api.v1alpha1 import (  # noqa: PLC0415  # as above
+        parse_agent_identity,
+        parse_environment,
+        parse_namespace,
+    )
+    from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, AttemptOutcome, choose  # noqa: PLC0415  # `--help` does without the schemas, which take long to load
+
+    helm_test = f"helm test countersign -n {own_namespace}, which proves it with its own agent"
+    if not identities:
+        return Finding(
+            State.FAILED,
+            "No agent is registered, so no agent is held back.",
+            f"register each one as an AgentIdentity: {MANUAL}install.md",
+        )
+    if all(name_of(each) != DEFAULT_ENVIRONMENT for each in environments):
+        return Finding(State.FAILED, NO_DEFAULT, CREATE_DEFAULT)
+    deletion = choose(
+        list(map(parse_agent_identity, identities)),
+        list(map(parse_environment, environments)),
+        list(map(parse_namespace, namespaces)),
+        avoid,
+    )
+    if deletion is None:
+        return Finding(
+            State.FAILED, "Not proven: you see no protected namespace to try it on.", helm_test
+        )
+    attempt = deletion.ask(cluster)
+    agent, where = deletion.agent, deletion.environment.meta.name
+    match attempt.outcome:
+        case AttemptOutcome.HELD:
+            said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (proven by a dry run)."
+            return Finding(State.OK, said)
+        case AttemptOutcome.RECORDED:
+            said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, not refused."
+            return Finding(State.FAILED, said, f"set its mode to Enforce: {MANUAL}trying.md")
+        case AttemptOutcome.NOT_ALLOWED:
+            return Finding(
+                State.FAILED,
+                f"Not proven: you may not act as the agent {agent} (impersonate).",
+                helm_test,
+            )
+        case _:
+            registered = attempt.outcome is not AttemptOutcome.LET_THROUGH or _is_registered(
+                cluster
+            )
+            return Finding(
+                State.FAILED,
+                attempt.failure(
+                    agent, deletion.environment, registered=registered, namespace=own_namespace
+                ),
+            )
+
+
+def _is_registered(cluster: Cluster) -> bool:
+    try:
+        cluster.read("get", "validatingwebhookconfigurations", "countersign")
+    except KubectlError as error:
+        return not error.not_found
+    return True
+
+
+def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]:
+    """The operator's conditions of environments or agents.
+
+    Objects with the same message share one finding.
+    """
+    said: dict[Finding, list[str]] = {}
+    for each in objects:
+        name = name_of(each)
+        if not _REPORTED[called] <= _reported(each).keys():
+            unknown = "Not known yet: the operator has not assessed it."
+            said.setdefault(Finding(State.CHECK, unknown, _AGAIN, bypass=True), []).append(name)
+        for condition in items(each, "status", "conditions"):
+            kind, status, message = (text(condition, key) for key in ("type", "status", "message"))
+            if kind == HISTORY_WRITABLE:
+                continue  # `check_store` reports this
+            if (
+                status == ("False" if kind in _GOOD_IF_FALSE else "True")
+                and text(condition, "reason") != "Announced"
+            ):
+                finding = Finding(State.OK, message)
+            elif kind in ("Held", "Suspended") and status == "False":
+                continue  # `_bypasses` and `check_suspensions` report these, with remedies
+            else:
+                remedy = _REMEDIES.get(text(condition, "reason")) or _REMEDIES.get(kind, "")
+                finding = Finding(
+                    State.FAILED if kind == "InForce" else State.CHECK,
+                    message,
+                    remedy,
+                    bypass=kind == "Held",
+                )
+            said.setdefault(finding, []).append(name)
+        if text(each, "spec", "mode") == "Audit":
+            audit = Finding(
+                State.CHECK,
+                "It is in Audit mode: it records, and refuses nothing.",
+                f"{MANUAL}trying.md",
+            )
+            said.setdefault(audit, []).append(name)
+    for finding, names in said.items():
+        if called == "environment" or finding.state is not State.OK:
+            yield replace(finding, message=f"{called} {listed(names, NAMED)}: {finding.message}")
+
+
+def _reported(each: JsonObject) -> dict[str, str]:
+    """The status of each condition, without conditions about an older version of the object."""
+    generation = mapping(each, "metadata").get("generation")
+    current = [
+        found
+        for found in items(each, "status", "conditions")
+        if found.get("observedGeneration") == generation
+    ]
+    return {text(condition, "type"): text(condition, "status") for condition in current}
+
+
+def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
+    """Direct bypasses need a person's attention.
+
+    Indirect ones are normal: the chart's own role for agents has some.
+    """
+    direct: dict[str, list[str]] = {}
+    indirect: dict[str, None] = {}  # a dict, so that the gravest stay first
+    for identity in identities:
+        for sentence in map(str, items(identity, "status", "bypasses")):
+            if (name := sentence.partition(" ")[0]) in _INDIRECT:
+                indirect[name] = None
+            else:
+                direct.setdefault(sentence, []).append(name_of(identity))
+    for sentence, names in direct.items():
+        said, _, remedy = sentence.partition(" Remedy: ")
+        yield Finding(
+            State.CHECK,
+            f"agent {listed(names, NAMED)} can bypass Countersign: {said}",
+            remedy,
+            bypass=True,
+        )
+    if identities and all(_reported(identity).get("Held") == "True" for identity in identities):
+        more = (
+            f" Rights for ordinary work open indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
+            if indirect
+            else ""
+        )
+        yield Finding(State.OK, f"The agents' rights open no direct bypass of Countersign.{more}")
+
+
+def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
+    def reads(sentence: str) -> bool:
+        name, *where = sentence.partition(":")[0].replace(",", " ").split()
+        return name == "CanReadSecrets" and (where == ["everywhere"] or store in where)
+
+    if names := [
+        name_of(each) for each in identities if any(map(reads, items(each, "status", "bypasses")))
+    ]:
+        said = f"agent {listed(names, NAMED)} can read the old values of Secrets in the namespace {store}."
+        yield Finding(
+            State.CHECK,
+            said,
+            f"grant Secrets by Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
+        )
+
+
+def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
+    default = next((each for each in environments if name_of(each) == DEFAULT_ENVIRONMENT), {})
+    if stronger := tuple(map(str, items(default, "status", "strongerAccounts"))):
+        said = "These accounts are not registered as agents, and may do more than agents:"
+        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
+        yield Finding(State.CHECK, said, remedy, stronger)

@@ -1,0 +1,244 @@
+"""What `doctor` finds in the setup of a cluster: environments, accounts, pods and log collectors."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Final
+
+from countersign.api.names import GROUP, MANUAL
+from countersign.kube.document import (
+    JsonObject,
+    full_name_of,
+    items,
+    mapping,
+    name_of,
+    namespace_of,
+    text,
+)
+from countersign.kube.words import listed
+
+_SILENT_AFTER: Final = timedelta(minutes=1)
+"""The operator renews its Lease every few seconds. The rest is for clocks that differ."""
+NAMED: Final = 3  # names that one sentence lists
+_NODE_LOGS: Final = frozenset(
+    {"/var/log", "/var/log/pods", "/var/log/containers", "/var/lib/docker/containers"}
+)
+
+
+class State(StrEnum):
+    """`CHECK`: protection is in force, and a person should look at this."""
+
+    OK = "ok"
+    CHECK = "check"
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    state: State
+    message: str
+    remedy: str = ""
+    details: tuple[str, ...] = ()
+    bypass: bool = False
+    """An agent can bypass Countersign this way, or that could not be ruled out. `--strict` fails."""
+
+
+def check_people(environments: Sequence[JsonObject]) -> Finding:
+    """Most coding agents use the login of the person who started them."""
+    if holding := _holding_people(environments):
+        where = listed([name_of(each) for each in holding], NAMED)
+        return Finding(
+            State.OK,
+            f"People, and AI agents that use a person's login, are set to need approvals too (not tried by a dry run): environment {where}.",
+        )
+    return Finding(
+        State.CHECK,
+        "People are not held back. So AI agents that use a person's login are not held back either.",
+        "hold people back in production, too: kubectl countersign protect NAMESPACE --from People. "
+        "Elsewhere a touch of their own key is enough: --people-confirm. "
+        f"Then give agents logins of their own: {MANUAL}install.md#whose-login-do-your-agents-use",
+    )
+
+
+def _holding_people(environments: Iterable[JsonObject]) -> list[JsonObject]:
+    return [
+        each
+        for each in environments
+        if text(each, "spec", "protectFrom") != "Agents" and text(each, "spec", "mode") != "Audit"
+    ]
+
+
+def check_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
+    """Names the environments without `protect`. In earlier versions, they held only data back.
+
+    New environments may lack it too, so the finding is no warning.
+    """
+    lines = []
+    for each in _holding_people(environments):
+        if not text(each, "spec", "protect"):
+            name = name_of(each)
+            is_charts = (
+                text(each, "metadata", "labels", "app.kubernetes.io/part-of") == "countersign"
+            )
+            patch = f"""kubectl patch protectedenvironments.{GROUP} {name} --type=merge -p '{{"spec":{{"protect":"Data"}}}}'"""
+            lines.append(
+                f"{name}: {'upgrade the chart with --set default.protect=Data' if is_charts else patch}"
+            )
+    if lines:
+        said = "Without spec.protect, people also need signatures to delete or stop what runs. To hold back only data (needs signatures):"
+        yield Finding(State.OK, said, details=tuple(lines))
+
+
+def check_owners(namespaces: Iterable[JsonObject], ours: Iterable[JsonObject]) -> Iterator[Finding]:
+    """The controllers of these kinds will create more namespaces with owners.
+
+    `ours`: the Deployments, which have the chart's value.
+    """
+    from countersign.api.data_owners import NAMESPACE_FOUNDERS  # noqa: PLC0415  # `--help` does without the schemas
+
+    owned: dict[str, list[str]] = {}
+    for namespace in namespaces:
+        for owner in items(namespace, "metadata", "ownerReferences"):
+            kind = f"{text(owner, 'apiVersion').rpartition('/')[0]}/{text(owner, 'kind')}".removeprefix(
+                "/"
+            )
+            owned.setdefault(kind, []).append(name_of(namespace))
+    containers = [
+        container
+        for each in ours
+        for container in items(each, "spec", "template", "spec", "containers")
+    ]
+    variables = {
+        text(each, "name"): text(each, "value")
+        for container in containers
+        for each in items(container, "env")
+    }
+    allowed = set(filter(None, variables.get("COUNTERSIGN_NAMESPACE_OWNERS", "").split(",")))
+    details = tuple(f"{kind}: {listed(names, NAMED)}" for kind, names in sorted(owned.items()))
+    if others := owned.keys() - allowed - set(NAMESPACE_FOUNDERS):
+        remedy = f"{MANUAL}refused.md#owners-and-marks-of-a-namespace"
+        if listable := {kind for kind in others if "/" in kind}:
+            remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
+        said = f"While protection is in force, only allowed kinds may own new namespaces. Check {', '.join(sorted(others))}. These own namespaces:"
+        yield Finding(State.CHECK, said, remedy, details)
+    elif owned:
+        yield Finding(State.OK, "These kinds own namespaces, and may create more:", details=details)
+
+
+def without_namespaces(
+    environments: Iterable[JsonObject], namespaces: Iterable[JsonObject]
+) -> set[str]:
+    from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # `--help` does without the schemas
+
+    there = [(found.meta.name, found.labels) for found in map(parse_namespace, namespaces)]
+    parsed = map(parse_environment, environments)
+    return {
+        each.meta.name for each in parsed if not any(each.covers(*namespace) for namespace in there)
+    }
+
+
+def check_empty(names: Sequence[str]) -> Iterator[Finding]:
+    if names:
+        remedy = "compare its spec.namespaces with: kubectl get namespaces --show-labels"
+        yield Finding(
+            State.CHECK,
+            f"environment {listed(names, NAMED)}: It has no namespace, so it protects nothing.",
+            remedy,
+        )
+
+
+def check_accounts(
+    absent: Mapping[str, Sequence[str]], accounts: Collection[str] | None
+) -> Iterator[Finding]:
+    """`absent`: for each agent, what is said of accounts that do not exist."""
+    if accounts is None:
+        yield Finding(
+            State.CHECK,
+            "You may not list ServiceAccounts, so it is unknown whether those of the agents exist.",
+        )
+    for agent, sentences in absent.items():
+        for sentence in sentences:
+            yield Finding(
+                State.CHECK,
+                f"agent {agent}: {sentence}",
+                f"name the right one: kubectl edit agentidentities.{GROUP} {agent}",
+            )
+
+
+def check_operator(
+    leases: Sequence[JsonObject] | None, own_namespace: str, now: datetime
+) -> Iterator[Finding]:
+    """Warns if no operator is running, since its reports may then be out of date."""
+    if leases is None:
+        return
+    own = next((each for each in leases if namespace_of(each) == own_namespace), {})
+    renewed = text(own, "spec", "renewTime") if text(own, "spec", "holderIdentity") else ""
+    if not renewed or now - datetime.fromisoformat(renewed) > _SILENT_AFTER:
+        said = "No operator is running. The next findings may be out of date, and new settings have no effect yet."
+        yield Finding(
+            State.CHECK,
+            said,
+            f"kubectl -n {own_namespace} get pods; {MANUAL}operations.md#countersignnoleader",
+            bypass=True,  # only the operator assesses the agents' permissions
+        )
+
+
+def check_pods(deployments: Iterable[JsonObject], own_namespace: str) -> Iterator[Finding]:
+    """One pod is enough to work, so no other finding would show that the second is down."""
+    counted = [
+        (
+            each,
+            mapping(each, "status").get("readyReplicas", 0),
+            mapping(each, "spec").get("replicas", 1),
+        )
+        for each in deployments
+    ]
+    if missing := [
+        f"{name_of(each)} ({ready} of {wanted})"
+        for each, ready, wanted in counted
+        if ready < wanted
+    ]:
+        remedy = (
+            f"kubectl -n {own_namespace} get pods; {MANUAL}operations.md#countersignreplicadown"
+        )
+        yield Finding(
+            State.CHECK,
+            f"Not all pods are ready: {', '.join(missing)}. The next fault may be an outage.",
+            remedy,
+        )
+
+
+def check_log_collector(daemon_sets: Sequence[JsonObject] | None, own_namespace: str) -> Finding:
+    """Whether something collects the decision log.
+
+    Log collectors have many names, but all of them read the same folders on the nodes.
+    """
+    remedy = (
+        f"ship the output of the pods in {own_namespace}: {MANUAL}operations.md#the-decision-log"
+    )
+    if daemon_sets is None:
+        return Finding(
+            State.CHECK,
+            "You may not list DaemonSets, so it is unknown whether anything ships the decision log.",
+            remedy,
+        )
+    found = [full_name_of(each) for each in daemon_sets if _reads_logs(each)]
+    if not found:
+        return Finding(
+            State.CHECK,
+            "Nothing on the nodes collects logs: the decision log is lost with its pods.",
+            remedy,
+        )
+    return Finding(
+        State.OK,
+        f"The nodes' logs are collected by {listed(found, NAMED)}. Check that they include the namespace {own_namespace}.",
+    )
+
+
+def _reads_logs(daemon_set: JsonObject) -> bool:
+    volumes = items(daemon_set, "spec", "template", "spec", "volumes")
+    is_running = bool(mapping(daemon_set, "status").get("numberReady"))
+    return is_running and any(
+        text(volume, "hostPath", "path").rstrip("/") in _NODE_LOGS for volume in volumes
+    )

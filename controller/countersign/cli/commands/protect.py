@@ -1,0 +1,254 @@
+"""`kubectl countersign protect`: stricter rules for one namespace, or for all with a label."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP
+from countersign.api.types import ProtectFrom
+from countersign.cli.apply import add_flags, existing, is_dry_run, submit
+from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.kubectl import Cluster, list_all
+from countersign.cli.program_name import program
+from countersign.cli.request_names import REVIEWERS
+from countersign.cli.resource_names import namespace_name
+from countersign.cli.terminal import Terminal
+from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
+from countersign.kube.errors import CountersignError
+from countersign.kube.words import listed
+
+_REQUIRED: Final = 2
+_OWN_WORK: Final = "24h"
+_SHOWN: Final = 20
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_TAKEN: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
+"""Names of namespaces that cannot be the name of their environment, since another environment has
+it.
+"""
+
+_PRODUCTION: Final = re.compile(
+    r"(?<![a-z])(?<!non[-_.])(?<!pre[-_.])(prod|production|prd)(?![a-z])", re.IGNORECASE
+)
+"""Matches a name or label of a namespace that looks like production."""
+
+_EXAMPLES: Final = """\
+  {program} protect payments --required 2 --team sre
+  {program} protect payments --required 3                change only the number
+  {program} protect vault --from People                  humans need signatures, too
+  {program} protect shop --people-confirm                humans touch a key to delete what others made
+  {program} protect production --selector tier=production --from People    all namespaces with this label
+  {program} protect payments --dry-run=client -o yaml > payments.yaml"""
+
+
+def protect_command(arguments: Sequence[str]) -> int:
+    parser = command_parser(
+        "protect",
+        "Say how many people must sign before somebody deletes a namespace, or something in it.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "namespace",
+        metavar="NAMESPACE",
+        type=namespace_name,
+        help="with --selector: a name for the environment",
+    )
+    parser.add_argument(
+        "-l",
+        "--selector",
+        type=labels_in,
+        metavar="LABEL=VALUE",
+        help="protect all namespaces with this label, also later ones",
+    )
+    parser.add_argument(
+        "--required",
+        type=int,
+        metavar="NUMBER",
+        help=f"how many people must sign (at first: {_REQUIRED}, or 1 with --people-confirm)",
+    )
+    parser.add_argument(
+        "--team",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="only members of this team count (repeatable)",
+    )
+    levels = [level.value for level in ProtectFrom]
+    parser.add_argument(
+        "--from",
+        dest="protect_from",
+        choices=levels,
+        help=f"who needs signatures (at first: {levels[0]})",
+    )
+    parser.add_argument(
+        "--people-confirm",
+        action="store_true",
+        help="people need no signatures, but touch a key for their own changes",
+    )
+    add_flags(parser)
+    options = parser.parse_args(arguments)
+    if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
+        parser.error(
+            "--people-confirm is for --from People or Everyone: with Agents, people are not held back"
+        )
+    name, labels = options.namespace, options.selector
+    if is_dry_run(options):
+        return submit(
+            options,
+            [
+                environment(
+                    name,
+                    options.required,
+                    options.team,
+                    options.protect_from,
+                    labels=labels,
+                    confirm=options.people_confirm,
+                )
+            ],
+        )
+    cluster = kubectl_of(options)
+    old = live(cluster, name, labels)
+    document = environment(
+        name,
+        options.required,
+        options.team,
+        options.protect_from,
+        old,
+        labels,
+        confirm=options.people_confirm,
+    )
+    check(cluster, document)
+    if labels:
+        for line in coverage(cluster, document, labels):
+            Terminal().say(line)
+    return submit(options, [document], replace=True)
+
+
+def labels_in(selector: str) -> Mapping[str, str]:
+    """From LABEL=VALUE[,LABEL=VALUE], as kubectl reads it. Raises CountersignError."""
+    pairs = [
+        re.fullmatch(r"\s*([^\s=!]+)\s*==?\s*([^\s=]*)\s*", part) for part in selector.split(",")
+    ]
+    found = {pair[1]: pair[2] for pair in pairs if pair}
+    if len(found) < len(pairs):
+        raise CountersignError(
+            f"Write a label and its value, such as tier=production, not {selector!a}. For more values, protect each by itself."
+        )
+    return found
+
+
+def environment(
+    namespace: str,
+    required: int | None = None,
+    teams: Sequence[str] = (),
+    protect_from: str | None = None,
+    old: JsonObject | None = None,
+    labels: Mapping[str, str] | None = None,
+    *,
+    confirm: bool = False,
+) -> Json:
+    """The new environment.
+
+    Fields that are not given stay as in `old`, the existing environment, and in the same order.
+
+    The environment has the name of the namespace, except for the namespace `default`: the
+    environment `default` protects the whole cluster. With `labels`, it covers all namespaces with
+    these labels, and `namespace` is the name of the environment. Raises CountersignError.
+    """
+    if labels and namespace == DEFAULT_ENVIRONMENT:
+        raise CountersignError(
+            f"The environment {namespace} protects the whole cluster. Choose another name for this one, such as production."
+        )
+    if (
+        confirm
+        and not protect_from
+        and text(old, "spec", "protectFrom") in ("", ProtectFrom.AGENTS)
+    ):
+        protect_from = ProtectFrom.PEOPLE.value
+    name = f"namespace-{namespace}" if _TAKEN.fullmatch(namespace) else namespace
+    new = {
+        "protectFrom": ProtectFrom.AGENTS.value,
+        "namespaces": {"selector": {"matchLabels": labels or {_NAME_LABEL: namespace}}},
+        **({"ownWork": _OWN_WORK} if labels else {}),
+    }
+    given = ({} if required is None else {"required": required}) | (
+        {"teams": list(teams)} if teams else {}
+    )
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "ProtectedEnvironment",
+        "metadata": {"name": name},
+        "spec": {
+            **(mapping(old, "spec") or new),
+            **({"protectFrom": protect_from} if protect_from else {}),
+            **({"peopleConfirm": True} if confirm else {}),
+            "approvals": {
+                **(mapping(old, "spec", "approvals") or {"required": 1 if confirm else _REQUIRED}),
+                **given,
+            },
+        },
+    }
+
+
+def live(cluster: Cluster, namespace: str, labels: Mapping[str, str] | None = None) -> JsonObject:
+    """The existing environment of a namespace, or an empty object.
+
+    Raises CountersignError if the namespace does not exist, or if the environment covers others.
+    """
+    if not labels:
+        cluster.read("get", "namespaces", namespace)
+    wanted = environment(namespace, labels=labels)
+    found = existing(cluster, wanted)
+    if found and _labels_of(found) != _labels_of(wanted):
+        name = name_of(found)
+        raise CountersignError(
+            f"The environment {name} exists, and is for other namespaces. "
+            f"{'Choose another name, or change it' if labels else 'Change it'}: kubectl edit protectedenvironments.{GROUP} {name}"
+        )
+    return found
+
+
+def _labels_of(document: JsonObject) -> JsonObject:
+    return mapping(document, "spec", "namespaces", "selector", "matchLabels")
+
+
+def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) -> Iterator[str]:
+    """Lines that list the namespaces in the environment, and others that look like production.
+
+    Raises CountersignError.
+    """
+    from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # `--help` does without the schemas
+
+    made = parse_environment(document)
+    covered, missed = [], []
+    for each in map(parse_namespace, list_all(cluster, "namespaces")):
+        if made.covers(each.meta.name, each.labels):
+            covered.append(each.meta.name)
+        elif any(map(_PRODUCTION.search, (each.meta.name, *each.labels.values()))):
+            missed.append(each.meta.name)
+    selector = " ".join(f"{label}={value}" for label, value in labels.items())
+    yield f"Namespaces with {selector}, which this covers: {listed(covered, _SHOWN) or 'none yet'}"
+    if missed:
+        yield f"These look like production, and are not covered: {listed(missed, _SHOWN)}. To cover one: kubectl label namespace NAME {selector}"
+
+
+def check(cluster: Cluster, document: JsonObject) -> None:
+    """Raises CountersignError if too few people could sign."""
+    required, teams = (
+        document["spec"]["approvals"]["required"],
+        items(document, "spec", "approvals", "teams"),
+    )
+    people = list_all(cluster, REVIEWERS)
+    able = [
+        name_of(each)
+        for each in people
+        if items(each, "spec", "keys")
+        and (not teams or set(teams) & set(items(each, "spec", "teams")))
+    ]
+    # One person asks to register another Reviewer, and so cannot sign for it.
+    spare = 1 if len(able) == len(people) else 0
+    if len(able) < required + spare:
+        raise CountersignError(
+            f"{required} must sign, and {len(able)} can{' (' if able else ''}{', '.join(able)}{')' if able else ''}. "
+            "There must be one more, since nobody may sign for their own change or agent. Nothing was changed. Require fewer, or first register another person:\n"
+            f"  {program()} add reviewer NAME --keys FILE{f' --team {teams[0]}' if teams else ''}"
+        )

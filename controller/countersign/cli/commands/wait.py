@@ -1,0 +1,200 @@
+"""`kubectl countersign wait`: waits until people have decided, then sends the refused command
+again.
+
+After an interruption, the same line continues. It only needs the right to read change requests.
+"""
+
+import math
+import os
+import re
+import sys
+import time
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api.names import OUTDATED
+from countersign.api.outcomes import Outcome
+from countersign.cli import child_process
+from countersign.cli.arguments import ask_for_dashes, command_parser, divided, kubectl_of
+from countersign.cli.kubectl import Cluster, KubectlError
+from countersign.cli.process_lock import once
+from countersign.cli.request_names import CHANGE_REQUESTS
+from countersign.cli.terminal import Terminal
+from countersign.kube.api import Clock
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import JsonObject, items, name_of, text, uid_of
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import parse_time
+from countersign.presentation.change_requests import in_short, missing_of, outcome_of
+
+EXPIRED: Final = 75
+REJECTED: Final = 77
+"""Exit statuses that kubectl and Helm do not have: EX_TEMPFAIL and EX_NOPERM of sysexits(3)."""
+
+_NAME: Final = re.compile("-[0-9a-f]{8,}$")
+"""Matches the end of each change request's name (signatures/statement.py)."""
+
+_SECONDS: Final = 5.0
+_LATE: Final = 60.0  # seconds that the operator has to say that a request expired
+_ENDS: Final = {Outcome.REJECTED: REJECTED, Outcome.EXPIRED: EXPIRED}
+_EXAMPLES: Final = """\
+  {program} wait delete-namespace-shop-3f9a1c2e -- kubectl delete namespace shop
+  {program} wait delete-namespace-shop-3f9a1c2e       only wait
+
+Exit status: the command's; 75 if the request ended unsigned, 77 if a human rejected it;
+1 if the command was not sent because it has succeeded before, or the change is already made. Interrupted? Run the same line again."""
+
+
+def wait_command(arguments: Sequence[str]) -> int:
+    own, command = divided(arguments)
+    parser = command_parser(
+        "wait", "Wait until people have decided on a refused command, then send it once.", _EXAMPLES
+    )
+    parser.usage = f"{parser.prog} NAME... [-- COMMAND]"
+    parser.add_argument(
+        "names", nargs="+", metavar="NAME", help="a change request, as the refusal names it"
+    )
+    options, _ = parser.parse_known_args(own)
+    if others := [name for name in options.names if not _NAME.search(name)]:
+        if others[0] == options.names[0]:
+            raise CountersignError(
+                f"{others[0]!a} is no change request. Give the whole name, as the refusal says it."
+            )
+        ask_for_dashes(parser, own, others[0])
+    parser.parse_args(own)  # refuses unknown flags
+    names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
+    return wait(
+        kubectl_of(options),
+        names,
+        command,
+        Terminal(sys.stderr),
+        SystemClock(),
+        progress=sys.stderr.isatty(),
+    )
+
+
+def wait(
+    cluster: Cluster,
+    names: Sequence[str],
+    command: Sequence[str],
+    terminal: Terminal,
+    clock: Clock,
+    *,
+    progress: bool,
+) -> int:
+    """The exit status. `progress`: whether somebody watches.
+
+    Raises CountersignError, without having sent the command.
+    """
+    started = time.time()
+    found = [child_process.program(command[0]), *command[1:]] if command else []
+    requests = _read(cluster, names)
+
+    def work() -> int:
+        return _send(
+            _decided(cluster, requests, terminal, clock, progress=progress), found, terminal
+        )
+
+    # A name returns once its request is deleted; a UID never does.
+    job = [*sorted(map(uid_of, requests)), "--", *command]
+    return once(job, work, terminal.say, started) if command else work()
+
+
+def _send(requests: Sequence[JsonObject], command: Sequence[str], terminal: Terminal) -> int:
+    """Reports what people have decided, and runs the command if they have approved."""
+    for request in requests:
+        terminal.say(f"{name_of(request)}: {text(request, 'status', 'message')}")
+    status = max(
+        (_ENDS[Outcome(outcome_of(request))] for request in requests if _has_failed(request)),
+        default=0,
+    )
+    if status and all(map(_is_overtaken, requests)):
+        terminal.say("Nobody has said no. If you still need the change, send your command again.")
+    elif status and command:
+        terminal.say(
+            "The command was not sent. Tell the person you work for, and do not try another way."
+        )
+    if status or not command:
+        return status
+    if all(outcome_of(request) == Outcome.EXECUTED for request in requests):
+        terminal.say(
+            "The command was not sent: the approved change was already made. "
+            "Check what is left to do. If your command is for another change, or was interrupted, run it by itself."
+        )
+        return 1
+    return child_process.run(command, os.environ, lambda: math.inf, math.inf)
+
+
+def _decided(
+    cluster: Cluster,
+    requests: Sequence[JsonObject],
+    terminal: Terminal,
+    clock: Clock,
+    *,
+    progress: bool,
+) -> Sequence[JsonObject]:
+    """These change requests, once people have decided on all, or one of them has failed.
+
+    Raises CountersignError.
+    """
+    names, uids = list(map(name_of, requests)), set(map(uid_of, requests))
+    shown = ""
+    while True:
+        try:
+            requests = _read(cluster, names)
+            told = "\n".join(_progress(request) for request in requests if _waits(request))
+        except KubectlError as error:
+            if error.not_found or _is_late(requests, clock) or not any(map(_waits, requests)):
+                raise
+            told = f"The cluster does not answer, so this goes on trying: {error}"
+        else:
+            if other := next((each for each in requests if uid_of(each) not in uids), None):
+                raise CountersignError(
+                    f"{name_of(other)} was deleted, and a new change request has its name. To wait for the new one, run the same line again."
+                )
+            if failed := [request for request in requests if _has_failed(request)]:
+                return failed
+            if not told:
+                return requests
+            if _is_late(requests, clock):
+                raise KubectlError(
+                    "The time to sign is over, but Countersign's operator has not reported the result. Tell the platform team."
+                )
+        if progress and told != shown:
+            terminal.say(told)
+            shown = told
+        time.sleep(_SECONDS)
+
+
+def _read(cluster: Cluster, names: Sequence[str]) -> Sequence[JsonObject]:
+    found: JsonObject = cluster.read("get", CHANGE_REQUESTS, *names)
+    return items(found, "items") if len(names) > 1 else [found]
+
+
+def _waits(request: JsonObject) -> bool:
+    return outcome_of(request) == Outcome.PENDING
+
+
+def _has_failed(request: JsonObject) -> bool:
+    return outcome_of(request) in _ENDS
+
+
+def _is_overtaken(request: JsonObject) -> bool:
+    """Whether it ended because its target or the rules have changed."""
+    reasons = {text(each, "reason") for each in items(request, "status", "conditions")}
+    return bool(reasons & {"NotNeeded", OUTDATED}) or text(request, "status", "message").startswith(
+        "The target was deleted"
+    )
+
+
+def _progress(request: JsonObject) -> str:
+    who = in_short(missing_of(request), between=" or ")
+    return f"{name_of(request)}: {text(request, 'status', 'message') or 'Waiting for signatures.'}{f' Who can sign: {who}.' if who else ''}"
+
+
+def _is_late(requests: Sequence[JsonObject], clock: Clock) -> bool:
+    """Whether one that waits should have ended by now."""
+    ends = [
+        parse_time(text(request, "spec", "expiresAt")) for request in requests if _waits(request)
+    ]
+    return bool(ends) and (clock.now() - min(ends)).total_seconds() > _LATE

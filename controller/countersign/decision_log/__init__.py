@@ -1,0 +1,1 @@
+"""Writes, reads and verifies the hash-chained log of decisions."""

@@ -1,0 +1,71 @@
+"""Writes the decision log to stdout before the webhook answers: one JSON object per line, chained
+(decision_log/record.py).
+"""
+
+import errno
+import os
+import secrets
+import select
+from collections.abc import Mapping
+from typing import Final
+
+from countersign.decision_log.record import Link, start
+from countersign.kube.api import Clock
+
+STDOUT: Final = 1
+PATIENCE: Final = 1.0
+"""How many seconds to wait while decision log output is blocked.
+
+All decisions wait during this time. Then they are refused.
+"""
+
+_PIECE: Final = select.PIPE_BUF  # a writable pipe takes this many bytes without blocking
+
+
+class StreamDecisionLog:
+    """The `DecisionLog` port on a file descriptor, usually a pipe.
+
+    The constructor writes the first record of the process.
+
+    Raises OSError if a record cannot be written. Then the record is not part of the chain.
+    """
+
+    def __init__(
+        self,
+        *,
+        replica: str,
+        version: str,
+        clock: Clock,
+        descriptor: int = STDOUT,
+        patience: float = PATIENCE,
+    ) -> None:
+        self._descriptor = descriptor
+        self._patience = patience
+        self._link = Link(replica=replica, process=secrets.token_hex(8))
+        self._torn = False
+        self.append(start(now=clock.now(), version=version))
+
+    @property
+    def position(self) -> str:
+        return self._link.position
+
+    def append(self, record: Mapping[str, object]) -> None:
+        line, link = self._link.append(record)
+        self._write((b"\n" if self._torn else b"") + line.encode("ascii") + b"\n")
+        self._link = link
+
+    def _write(self, data: bytes) -> None:
+        """Write to the descriptor.
+
+        It must stay blocking, since other processes may share it. `select.select` only accepts
+        descriptors up to 1023, so this uses `poll`.
+        """
+        rest = memoryview(data)
+        poll = select.poll()
+        poll.register(self._descriptor, select.POLLOUT)
+        while rest:
+            if not poll.poll(self._patience * 1000):
+                raise OSError(errno.ETIMEDOUT, "decision log output is blocked")
+            written = os.write(self._descriptor, rest[:_PIECE])
+            rest = rest[written:]
+            self._torn = bool(rest)

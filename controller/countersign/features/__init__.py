@@ -1,0 +1,1 @@
+"""One package for each optional feature. `app/features.py` lists them."""

@@ -1,0 +1,1 @@
+"""An authorization webhook that denies agents some requests that admission never sees."""

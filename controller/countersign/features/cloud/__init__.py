@@ -1,0 +1,1 @@
+"""Runs a command with cloud credentials once people have approved it."""

@@ -1,0 +1,102 @@
+"""Asks AWS's token service whom it takes a token for.
+
+AssumeRoleWithWebIdentity needs no signed request, so no SDK.
+"""
+
+import json
+import ssl
+from collections.abc import Mapping
+from contextlib import suppress
+from http.client import HTTPException
+from pathlib import Path
+from typing import Final
+from urllib.error import HTTPError
+from urllib.parse import urlencode
+from urllib.request import urlopen
+from xml.etree import ElementTree as ET
+
+from countersign.api.cloud import CloudAccount
+from countersign.api.names import MANUAL
+from countersign.kube.document import text
+from countersign.kube.durations import render_duration
+from countersign.kube.errors import CountersignError
+
+_SHORTEST, _LONGEST = 900, 43_200  # seconds of a session
+_PARTITIONS: Final = {
+    "aws": ("us-east-1", "amazonaws.com"),
+    "aws-cn": ("cn-north-1", "amazonaws.com.cn"),
+    "aws-us-gov": ("us-gov-west-1", "amazonaws.com"),
+    "aws-eusc": ("eusc-de-east-1", "amazonaws.eu"),
+    "aws-iso": ("us-iso-east-1", "c2s.ic.gov"),
+    "aws-iso-b": ("us-isob-east-1", "sc2s.sgov.gov"),
+    "aws-iso-e": ("eu-isoe-west-1", "cloud.adc-e.uk"),
+    "aws-iso-f": ("us-isof-south-1", "csp.hci.ic.gov"),
+}
+"""The default region and the DNS suffix (botocore's partitions.json)."""
+_ARN: Final = ".//{*}AssumedRoleUser/{*}Arn"
+
+
+def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
+    """The ARN of a session.
+
+    Raises CountersignError, also if the role gives longer sessions than reviewers have read.
+    """
+    answer = _assume(environment, _SHORTEST)
+    if not (arn := answer.findtext(_ARN)):
+        raise CountersignError(
+            f"AWS refuses the token of {account}: {answer.findtext('.//{*}Code')}: {answer.findtext('.//{*}Message')}\n"
+            f"Ask the platform team to check the role's trust policy: {MANUAL}cloud-aws.md"
+        )
+    longer = max(int(account.session.total_seconds()) + 1, _SHORTEST)
+    if not account.unsigned and longer <= _LONGEST and _assume(environment, longer).findtext(_ARN):
+        raise CountersignError(
+            f"{account.role} gives longer sessions than the {render_duration(account.session)} that reviewers have read, so nothing was started. "
+            "Ask the platform team to lower its MaxSessionDuration, or to register the true length."
+        )
+    return arn
+
+
+def delete_cached_sessions(arn: str) -> None:
+    """The AWS CLI saves each session's keys in the home folder, where they outlast the command."""
+    with suppress(OSError, RuntimeError):
+        for file in (Path.home() / ".aws/cli/cache").glob("*.json"):
+            with suppress(OSError, ValueError):
+                if text(json.loads(file.read_bytes()), "AssumedRoleUser", "Arn") == arn:
+                    file.unlink()
+
+
+def endpoint(environment: Mapping[str, str]) -> str:
+    partition = environment["AWS_ROLE_ARN"].split(":")[1]
+    region, suffix = _PARTITIONS.get(partition, _PARTITIONS["aws"])
+    usual = f"https://sts.{environment.get('AWS_REGION') or region}.{suffix}"
+    return environment.get("AWS_ENDPOINT_URL_STS") or environment.get("AWS_ENDPOINT_URL") or usual
+
+
+def _assume(environment: Mapping[str, str], seconds: int) -> ET.Element:
+    url = endpoint(environment)
+    asked = {
+        "Action": "AssumeRoleWithWebIdentity",
+        "Version": "2011-06-15",
+        "RoleArn": environment["AWS_ROLE_ARN"],
+        "RoleSessionName": environment["AWS_ROLE_SESSION_NAME"],
+        "WebIdentityToken": Path(environment["AWS_WEB_IDENTITY_TOKEN_FILE"]).read_text(
+            encoding="ascii"
+        ),
+        "DurationSeconds": seconds,
+    }
+    try:
+        trust = (
+            ssl.create_default_context(cafile=environment.get("AWS_CA_BUNDLE"))
+            if url.startswith("https:")
+            else None
+        )
+        try:
+            answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # the command sends the token there too
+        except HTTPError as refusal:
+            answer = refusal
+        with answer:
+            return ET.fromstring(answer.read(1 << 20))  # noqa: S314  # it loads no external entities
+    except (OSError, ValueError, HTTPException, ET.ParseError) as error:
+        raise CountersignError(
+            f"AWS's token service at {url} gives no usable answer: {error}. Check AWS_REGION and your proxy, then retry."
+        ) from None

@@ -1,0 +1,1 @@
+"""Notifies reviewers by chat or email."""

@@ -1,0 +1,1 @@
+"""Reports how each agent's RBAC permissions would let it bypass Countersign."""

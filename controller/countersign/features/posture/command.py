@@ -1,0 +1,203 @@
+"""`countersign posture [FILE]`: finds the bypasses that the agents' rights leave open.
+
+It only reads roles and bindings.
+
+It needs no operator, and with a file no cluster. `doctor` also shows the operator's findings, which
+include other authorizers.
+"""
+
+import json
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from countersign.api.types import Profile
+from countersign.api.v1alpha1 import parse_agent_identity
+from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.terminal import Terminal
+from countersign.kube.document import JsonObject, items, name_of, parse, text
+from countersign.kube.errors import CountersignError
+from countersign.policies.hardened.destructive_updates import NAME as HARDENED
+from countersign.policies.hardened.policy_jail import NAME as JAIL
+from countersign.policies.hardened.policy_jail import is_jailed
+from countersign.presentation.printable import printable
+from countersign.rbac.assess import BORROWED, Posture, PostureTerms, assess
+from countersign.rbac.evaluate import Rbac
+from countersign.rbac.objects import parse_binding, parse_role
+
+_KINDS: Final = (
+    "clusterroles,clusterrolebindings,roles,rolebindings,agentidentities,protectedenvironments,"
+    "validatingadmissionpolicybindings,flowschemas"
+)
+_EXAMPLES: Final = f"""\
+  {{program}} posture                  of the cluster
+  {{program}} posture rights.json      of a file that somebody wrote with:
+      kubectl get {_KINDS} --all-namespaces -o json > rights.json
+"""
+_AGENT: Final = "AgentIdentity"
+_RIGHTS: Final = ("ClusterRole", "ClusterRoleBinding")
+"""Every cluster has some."""
+_OPERATOR: Final = "countersign-operator"
+_NOT_HELD: Final = 1
+_UNUSABLE: Final = 2
+
+
+def posture_command(arguments: Sequence[str]) -> int:
+    """Exit status 0: every agent is held. 1: at least one has a direct bypass. 2: that could not be
+    found out.
+    """
+    parser = command_parser(
+        "posture",
+        "Tell which bypasses of Countersign the agents' roles and bindings leave open.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "file",
+        nargs="?",
+        metavar="FILE",
+        help="read this file instead of the cluster; - is standard input",
+    )
+    parser.add_argument("--agent", metavar="NAME", help="only this AgentIdentity")
+    parser.add_argument(
+        "--output",
+        choices=["markdown", "json"],
+        default="markdown",
+        help="for people, or for scripts",
+    )
+    options = parser.parse_args(arguments)
+    try:
+        if options.file:
+            postures = postures_in(_stored(options.file), needed=(_AGENT, *_RIGHTS))
+        else:
+            postures = postures_in(kubectl_of(options).read("get", _KINDS, "--all-namespaces"))
+    except OSError as error:
+        return _unusable(f"{options.file} cannot be read: {error.strerror}.")
+    except (CountersignError, ValueError) as error:
+        return _unusable(str(error))
+    if options.agent:
+        if options.agent not in postures:
+            return _unusable(
+                f"There is no AgentIdentity {options.agent!a}. `kubectl get agentidentities` lists them."
+            )
+        postures = {options.agent: postures[options.agent]}
+    held = all(posture.held for posture in postures.values())
+    if options.output == "json":
+        agents = [_as_json(name, posture) for name, posture in postures.items()]
+        sys.stdout.write(
+            json.dumps({"held": held, "authorizersAsked": False, "agents": agents}, indent=2) + "\n"
+        )
+    else:
+        Terminal().say(_as_markdown(postures).removesuffix("\n"))
+    return 0 if held else _NOT_HELD
+
+
+def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
+    """The posture of each agent in a List that kubectl wrote.
+
+    Raises ValueError if a needed kind is missing, and WireError for a broken object of ours.
+    """
+    found: dict[str, list[Any]] = {}
+    for each in items(listed, "items"):
+        found.setdefault(text(each, "kind"), []).append(each)
+    if missing := [kind for kind in needed if kind not in found]:
+        raise ValueError(
+            f"It lists no {' and no '.join(missing)}. Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+        )
+
+    def named(kind: str) -> set[str]:
+        return {name_of(each) for each in found.get(kind, ())}
+
+    identities = sorted(
+        map(parse_agent_identity, found.get(_AGENT, ())), key=lambda identity: identity.meta.name
+    )
+    bindings = [
+        parse_binding(each)
+        for kind in ("ClusterRoleBinding", "RoleBinding")
+        for each in found.get(kind, ())
+    ]
+    namespaces = [
+        user.split(":")[2]
+        for binding in bindings
+        if binding.name == _OPERATOR and not binding.namespace
+        for user in binding.users
+    ]
+    terms = PostureTerms(
+        our_namespace=namespaces[0] if namespaces else "countersign",
+        profile=Profile.HARDENED
+        if HARDENED in named("ValidatingAdmissionPolicyBinding")
+        else Profile.STANDARD,
+        enforced=any(
+            text(each, "spec", "mode") != "Audit" for each in found.get("ProtectedEnvironment", ())
+        ),
+        jailed=frozenset(
+            identity.meta.name
+            for identity in identities
+            if JAIL in named("FlowSchema") and is_jailed(identity)
+        ),
+    )
+    rbac = Rbac(
+        dict(parse_role(each) for kind in ("ClusterRole", "Role") for each in found.get(kind, ())),
+        bindings,
+    )
+    return {identity.meta.name: assess(identity, rbac, terms) for identity in identities}
+
+
+def _stored(file: str) -> JsonObject:
+    """Raises OSError, and ValueError for what is no JSON."""
+    try:
+        document: JsonObject = parse(
+            sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+        )
+    except ValueError as error:
+        raise ValueError(
+            f"{file} is not JSON ({error}). Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+        ) from None
+    return document
+
+
+def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
+    opened = [
+        {
+            "way": each.bypass.name,
+            "direct": each.bypass.direct,
+            "what": each.bypass.lets,
+            "where": each.where,
+            "by": each.by,
+            "remedy": each.bypass.remedy,
+        }
+        for each in posture.open
+    ]
+    return {
+        "name": name,
+        "held": posture.held,
+        "known": posture.known,
+        "reason": posture.worst.bypass.name if posture.worst else "",
+        "waysRound": opened,
+    }
+
+
+def _as_markdown(postures: Mapping[str, Posture]) -> str:
+    loose = [name for name, posture in postures.items() if not posture.held]
+    summary = f"**NOT HELD: {', '.join(loose)}**" if loose else "No agent has a direct bypass."
+    if not loose and (unknown := [name for name, posture in postures.items() if not posture.known]):
+        summary = f"**UNKNOWN: {', '.join(unknown)}**"
+    if not postures:
+        summary = "No agent is registered, so no agent is held back."
+    lines = [
+        "# What agents could do",
+        "",
+        f"{summary} Only roles and bindings were read; `doctor` also shows what other authorizers allow.",
+    ]
+    for name, posture in postures.items():
+        lines += ["", f"## {name}", "", *(f"- {each.sentence}" for each in posture.open)]
+        if not posture.known:
+            lines.append(f"- {BORROWED}")
+        elif not posture.open:
+            lines.append("Its rights leave no known bypass open.")
+    return "\n".join(lines) + "\n"
+
+
+def _unusable(sentence: str) -> int:
+    sys.stderr.write(printable(f"The agents' posture is unknown: {sentence}\n"))
+    return _UNUSABLE

@@ -1,0 +1,1 @@
+"""Records agents' changes, retains deleted volumes, and restores both."""

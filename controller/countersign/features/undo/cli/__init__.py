@@ -1,0 +1,1 @@
+"""The commands `changes`, `undo` and `discard`."""

@@ -1,0 +1,1 @@
+"""Retains the PersistentVolumes of a deletion until its undo window ends."""

@@ -1,0 +1,31 @@
+"""Remembers in a change request's status whether reviewers were ever told that its objects can be
+restored. If they were, its deletion begins only after a trial write has passed.
+"""
+
+from collections.abc import Iterable
+
+from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
+from countersign.kube.document import JsonObject, items, text
+from countersign.operator.reports import Condition
+
+
+def store_condition(status: JsonObject, fault: str) -> tuple[Condition, ...]:
+    """`status`: as last written. A request that never met a failing trial has no such condition."""
+    reasons = [
+        text(each, "reason")
+        for each in items(status, "conditions")
+        if text(each, "type") == HISTORY_WRITABLE
+    ]
+    if not fault:
+        message = "The history can be written again."
+        passed = Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)
+        return (passed,) if reasons else ()
+    if NEVER_PROMISED in reasons or "kept" not in status:
+        message = f"The history cannot be written, so the deleted objects will be lost: {fault}"
+        return (Condition(HISTORY_WRITABLE, holds=False, reason=NEVER_PROMISED, message=message),)
+    message = f"The deletion does not begin while the history cannot be written: {fault}"
+    return (Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message),)
+
+
+def is_promised(conditions: Iterable[Condition]) -> bool:
+    return all(each.reason != NEVER_PROMISED for each in conditions)

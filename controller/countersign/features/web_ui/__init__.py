@@ -1,0 +1,1 @@
+"""The web UI in which reviewers approve with a passkey."""

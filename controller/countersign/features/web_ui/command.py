@@ -1,0 +1,74 @@
+"""`kubectl countersign page`: shows the page at a port of this machine, for people who may forward
+ports to Countersign's pods.
+"""
+
+import re
+import subprocess
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api.names import MANUAL
+from countersign.cli import child_process
+from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.terminal import Terminal
+from countersign.kube.document import items, namespace_of
+from countersign.kube.errors import CountersignError
+
+_NAME: Final = "countersign-page"
+_PORT: Final = 8081
+"""Where its pods listen for forwarded ports (COUNTERSIGN_PAGE_LOCAL)."""
+
+_EXAMPLES: Final = """\
+  {program} page
+  {program} page --port 8080"""
+
+
+def page_command(arguments: Sequence[str]) -> int:
+    parser = command_parser(
+        "page",
+        "Look at what waits and what happened, in your browser. Reviewers sign at the page's own address.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "--port",
+        type=int,
+        default=0,
+        metavar="NUMBER",
+        help="the port on this machine (any free one)",
+    )
+    options = parser.parse_args(arguments)
+    kubectl, terminal = kubectl_of(options), Terminal()
+    found = items(
+        kubectl.read(
+            "get", "deployments.apps", "--all-namespaces", f"--field-selector=metadata.name={_NAME}"
+        ),
+        "items",
+    )
+    if not found:
+        raise CountersignError(
+            f"This cluster has no page. To run one, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
+            "At a terminal: kubectl countersign"
+        )
+    namespace = namespace_of(found[0])
+    child_process.end_in_order()
+    forward = (
+        "port-forward",
+        f"--namespace={namespace}",
+        f"deployment/{_NAME}",
+        f"{options.port or ''}:{_PORT}",
+    )
+    with subprocess.Popen(  # noqa: S603  # kubectl
+        kubectl.command(*forward), stdout=subprocess.PIPE, text=True
+    ) as forwarding:
+        assert forwarding.stdout is not None
+        try:
+            for line in forwarding.stdout:
+                if port := re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", line):
+                    terminal.say(
+                        f"Open http://localhost:{port[1]} in your browser. Ctrl-C ends it."
+                    )
+            return forwarding.wait()
+        except KeyboardInterrupt:
+            return 0
+        finally:
+            forwarding.terminate()

@@ -1,0 +1,333 @@
+"""Finds out what a deletion would destroy: how many objects, the names and sizes of its data, and
+whether it is in use.
+
+Reviewers read this in the status of a change request, so they need no rights in the namespace.
+"""
+
+import asyncio
+import logging
+import re
+from collections.abc import Callable, Mapping
+from datetime import datetime
+from functools import partial
+from typing import Final, TypeVar
+
+from countersign.api.names import ANNOTATION_CREATED_BY, PERSON
+from countersign.api.outcomes import Use
+from countersign.api.protected_kinds import (
+    NAMESPACES,
+    NOTED,
+    RUNNING,
+    SERVICES,
+    SETTINGS,
+    fixed_losses,
+)
+from countersign.api.quantity import bytes_in
+from countersign.api.types import ChangeRequest, Losses, ProtectFrom, Target
+from countersign.cache.views import LiveLook
+from countersign.decision.own_work import maker
+from countersign.decision.snapshot import Snapshot
+from countersign.kube.api import METADATA_ONLY, Api
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    full_name_of,
+    items,
+    mapping,
+    name_of,
+    strings,
+    text,
+    uid_of,
+)
+from countersign.kube.errors import CountersignError, UnableError
+from countersign.kube.times import render_time
+from countersign.operator.change_request.usage import (
+    Surroundings,
+    Usage,
+    door_of,
+    of_a_cron_job,
+    of_a_route,
+    runner_of,
+)
+
+T = TypeVar("T")
+
+_log = logging.getLogger(__name__)
+
+_COUNTED: Final[Mapping[str, str]] = {
+    "pods": "/api/v1",
+    "services": "/api/v1",
+    "configmaps": "/api/v1",
+    "persistentvolumeclaims": "/api/v1",
+    "deployments": "/apis/apps/v1",
+    "statefulsets": "/apis/apps/v1",
+    "daemonsets": "/apis/apps/v1",
+    "jobs": "/apis/batch/v1",
+    "cronjobs": "/apis/batch/v1",
+    "ingresses": "/apis/networking.k8s.io/v1",
+}
+_RUNNERS: Final = {
+    "pods": "pod",
+    "deployments": "Deployment",
+    "statefulsets": "StatefulSet",
+    "daemonsets": "DaemonSet",
+    "cronjobs": "CronJob",
+}
+# The API server checks neither a volume's claim nor the Secrets of a pod.
+_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")
+_MOST_SECRETS: Final = 8
+_MOST_NAMED: Final = 10  # claims, and the same number of load balancers
+_SECONDS: Final = 10.0
+
+_KEPT: Final = ", but its disk stays (Retain)"
+
+_Loss = tuple[float, str, str]
+"""The size to sort by, the words for people, and the name of the claim's volume."""
+
+
+class ApiImpact:
+    """Each method that reads the cluster raises CountersignError, except `review`."""
+
+    def __init__(self, api: Api, live: LiveLook) -> None:
+        self._api = api
+        self._live = live
+
+    async def count(self, target: Target) -> Mapping[str, int]:
+        """The number of objects that go with a target and can be rebuilt, by kind.
+
+        One small page is enough, since the API server counts the rest (`remainingItemCount`).
+        """
+        if target.kind != NAMESPACES:
+            return {}
+        counts = await asyncio.gather(
+            *(
+                self._count(f"{root}/namespaces/{target.name}/{kind}")
+                for kind, root in _COUNTED.items()
+            )
+        )
+        return {kind: count for kind, count in zip(_COUNTED, counts, strict=True) if count}
+
+    async def losses(self, target: Target) -> tuple[str, ...]:
+        """The data that would be lost for good, by name and size.
+
+        The largest comes first, so that an agent cannot hide a volume behind many new claims.
+        """
+        fixed = fixed_losses(target)
+        if fixed is not None:
+            live = await self._live.target(target, timeout=_SECONDS) if fixed != Losses() else None
+            return (
+                ()
+                if live is None
+                else (await self._with_policy((_claim if target.namespace else _volume)(live)),)
+            )
+        if target.kind == NAMESPACES:
+            path = f"/api/v1/namespaces/{target.name}"
+            return (
+                *await self._largest("claims", f"{path}/persistentvolumeclaims", _claim),
+                *await self._largest("load balancers", f"{path}/services", _load_balancer),
+            )
+        if target.kind == SERVICES:
+            balancer = _load_balancer(await self._live.target(target, timeout=_SECONDS) or {})
+            return (balancer[1],) if balancer else ()
+        going = (await self._live.losses(target, timeout=_SECONDS)).claims
+        if not going:
+            return ()
+        path = f"/api/v1/namespaces/{target.namespace}" if target.namespace else "/api/v1"
+        named = frozenset(
+            going if not target.namespace else (f"{target.namespace}/{claim}" for claim in going)
+        )
+        return await self._largest(
+            "claims",
+            f"{path}/persistentvolumeclaims",
+            lambda claim: _claim(claim) if full_name_of(claim) in named else None,
+        )
+
+    async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
+        """The field `review` of the status.
+
+        What cannot be read is left out, and reviewers read "not known".
+        """
+        target = request.target
+        holding = [
+            snapshot.environments[name]
+            for name in request.environments
+            if name in snapshot.environments
+        ]
+        found: Json = {"at": render_time(now)}
+        if target.kind in SETTINGS:
+            return found
+        found["protectedFromPeople"] = any(
+            each.protect_from is not ProtectFrom.AGENTS for each in holding
+        )
+        try:
+            live = (
+                await self._live.target(target, timeout=_SECONDS)
+                if request.operation == "DELETE" or request.is_stop
+                else None
+            )
+            if live is None or uid_of(live) != target.uid:
+                return found
+            found |= _made(target, live)
+            around = await self._surroundings(_place(target, live))
+            usage = await self._usage(target, live, around)
+        except CountersignError as error:
+            _log.warning("reading whether %s is in use failed: %s", target.name, error)
+            return found
+        if target.kind == NAMESPACES:
+            found["secrets"] = sorted(
+                {name for each in around.runners for name in each.secrets if _NAME.fullmatch(name)}
+            )[:_MOST_SECRETS]
+        return {**found, "use": usage.use.value, "inUse": usage.words}
+
+    async def _usage(self, target: Target, live: JsonObject, around: Surroundings) -> Usage:
+        match target.group, target.resource:
+            case "", "namespaces":
+                usage = around.namespace()
+            case "", "persistentvolumeclaims":
+                usage = around.claims([target.name])
+            case "", "persistentvolumes":
+                is_bound = text(live, "status", "phase") == "Bound"
+                usage = (
+                    around.claims([text(live, "spec", "claimRef", "name")])
+                    if is_bound
+                    else Usage(Use.UNUSED, "not bound to a claim")
+                )
+            case "", "services":
+                usage = around.service(door_of(live))
+            case "", "secrets":
+                usage = around.secret(target.name)
+            case "apps", "deployments" | "statefulsets" | "daemonsets":
+                usage = around.workload(_RUNNERS[target.resource], target.name)
+            case "batch", "cronjobs":
+                usage = of_a_cron_job(live)
+            case _ if target.kind in RUNNING:
+                usage = of_a_route(live)
+            case _:  # of other projects' kinds we only see the claims
+                going = (
+                    (await self._live.losses(target, timeout=_SECONDS)).claims
+                    if target.namespace
+                    else ()
+                )
+                usage = (
+                    mounted
+                    if (mounted := around.claims(going)).use is Use.MOUNTED
+                    else Usage(Use.UNKNOWN)
+                )
+        return usage
+
+    async def _surroundings(self, namespace: str) -> Surroundings:
+        """Only the few fields that count stay in memory."""
+
+        async def read(plural: str, short: Callable[[JsonObject], T]) -> list[T]:
+            path = f"{_COUNTED[plural]}/namespaces/{namespace}/{plural}"
+            return [short(each) async for part in self._api.parts(path) for each in part.objects]
+
+        if not _NAME.fullmatch(namespace):
+            return Surroundings((), (), ())
+        runners = [
+            each
+            for plural, kind in _RUNNERS.items()
+            for each in await read(plural, partial(runner_of, kind))
+        ]
+        return Surroundings(
+            runners, await read("services", door_of), await read("ingresses", door_of)
+        )
+
+    async def _count(self, path: str) -> int:
+        page = await self._api.get(path, query={"limit": "1"}, accept=METADATA_ONLY)
+        remaining = mapping(page, "metadata").get("remainingItemCount")
+        return len(items(page, "items")) + (remaining if isinstance(remaining, int) else 0)
+
+    async def _largest(
+        self, words: str, path: str, loss: Callable[[JsonObject], _Loss | None]
+    ) -> tuple[str, ...]:
+        """The largest losses of one kind. Only a part of the list is in memory at a time."""
+        largest: list[_Loss] = []
+        count = 0
+        async for part in self._api.parts(path):
+            found = [each for each in map(loss, part.objects) if each is not None]
+            count += len(found)
+            largest = sorted([*largest, *found], key=lambda each: (-each[0], each[1]))[:_MOST_NAMED]
+        more = (f"and {count - _MOST_NAMED} more {words}",) if count > _MOST_NAMED else ()
+        return (*await asyncio.gather(*map(self._with_policy, largest)), *more)
+
+    async def _with_policy(self, loss: _Loss) -> str:
+        """The loss in words. They say if the disk stays, but only if the volume can be read."""
+        _, words, volume = loss
+        if not volume:
+            return words
+        try:
+            found = await self._live.target(
+                Target("", "v1", "persistentvolumes", volume), timeout=_SECONDS
+            )
+        except UnableError:
+            return words
+        return f"{words}{_kept(found or {})}"
+
+
+def _place(target: Target, live: JsonObject) -> str:
+    """The namespace whose pods could use the target; "" if there is none."""
+    return (
+        target.name
+        if target.kind == NAMESPACES
+        else target.namespace or text(live, "spec", "claimRef", "namespace")
+    )
+
+
+def _made(target: Target, live: JsonObject) -> Json:
+    """The note about the creator counts only where the API server checks it
+    (policies/makers.py).
+    """
+    labels, notes = strings(live, "metadata", "labels"), strings(live, "metadata", "annotations")
+    by = (
+        notes.get(ANNOTATION_CREATED_BY, "")
+        if target.kind == NAMESPACES
+        else maker(labels, notes)
+        if target.kind in NOTED
+        else ""
+    )
+    made = {
+        "madeAt": text(live, "metadata", "creationTimestamp"),
+        "madeBy": by.removeprefix(PERSON),
+    }
+    return {field: value for field, value in made.items() if value}
+
+
+def _claim(claim: JsonObject) -> _Loss:
+    """A claim without a volume has no size, and no data."""
+    size = text(claim, "status", "capacity", "storage")
+    return (
+        bytes_in(size),
+        f"claim {full_name_of(claim)}, {size or 'no volume yet'}",
+        text(claim, "spec", "volumeName") if size else "",
+    )
+
+
+def _volume(volume: JsonObject) -> _Loss:
+    size, claim = text(volume, "spec", "capacity", "storage"), mapping(volume, "spec", "claimRef")
+    user = f"{text(claim, 'namespace')}/{text(claim, 'name')}"
+    # The API server does not check these names.
+    known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
+    return (
+        bytes_in(size),
+        f"volume {name_of(volume)}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}",
+        "",
+    )
+
+
+def _kept(volume: JsonObject) -> str:
+    return _KEPT if text(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain" else ""
+
+
+def _load_balancer(service: JsonObject) -> _Loss | None:
+    if text(service, "spec", "type") != "LoadBalancer":
+        return None
+    addresses = [
+        text(each, "ip") or text(each, "hostname")
+        for each in items(service, "status", "loadBalancer", "ingress")[:2]
+    ]
+    return (
+        len(addresses),
+        f"load balancer {full_name_of(service)}, {' and '.join(addresses) or 'no address yet'}",
+        "",
+    )

@@ -1,0 +1,1 @@
+"""Keeps the admission policies and webhook configurations in place."""

@@ -1,0 +1,1 @@
+"""The additional policies of the hardened profile."""

@@ -1,0 +1,1 @@
+"""The policies that protect Countersign's own objects."""

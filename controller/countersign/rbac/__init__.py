@@ -1,0 +1,1 @@
+"""Evaluates RBAC: who may do what, and which ServiceAccounts are privileged."""

@@ -1,0 +1,100 @@
+"""All roles and bindings of the cluster, from watches."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, TypeAlias
+
+from countersign.cache.views import Watches
+from countersign.kube.document import JsonObject, name_of, namespace_of
+from countersign.kube.errors import UnableError
+from countersign.rbac.evaluate import Binding, PolicyRule, RoleRef
+from countersign.rbac.objects import (
+    BINDINGS,
+    COLLECTIONS,
+    ROLES,
+    parse_binding,
+    parse_role,
+    path_of,
+)
+
+_PATHS: Final = [path_of(plural) for plural in COLLECTIONS]
+
+
+@dataclass(frozen=True, slots=True)
+class RoleChange:
+    role: RoleRef
+    rules: Sequence[PolicyRule]
+    """Empty if the role was deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class BindingChange:
+    """`old` is None for a new binding, `new` for a deleted one."""
+
+    old: Binding | None
+    new: Binding | None
+
+
+RbacChange: TypeAlias = RoleChange | BindingChange
+
+
+class RightsBook:
+    def __init__(self, watches: Watches) -> None:
+        self._watches = watches
+        self._roles: dict[RoleRef, Sequence[PolicyRule]] = {}
+        self._bindings: dict[tuple[str, str], Binding] = {}
+        self._subscribers: list[Callable[[RbacChange], None]] = []
+        for plural in ROLES:
+            watches.follow(path_of(plural), partial(self._apply, self._apply_role))
+        for plural in BINDINGS:
+            watches.follow(path_of(plural), partial(self._apply, self._apply_binding))
+
+    def subscribe(self, subscriber: Callable[[RbacChange], None]) -> None:
+        """It is called after each change of rules or subjects, but not of labels or annotations."""
+        self._subscribers.append(subscriber)
+
+    @property
+    def fault(self) -> str:
+        """Why roles or bindings are unknown; "" if they are known or still loading."""
+        return next(
+            (self._watches.faults[path] for path in _PATHS if path in self._watches.faults), ""
+        )
+
+    def is_synced(self) -> bool:
+        """False until all have been listed, or if the watches have been silent for too long."""
+        try:
+            self._watches.check(_PATHS)
+        except UnableError:
+            return False
+        return True
+
+    def known(self) -> tuple[Mapping[RoleRef, Sequence[PolicyRule]], Sequence[Binding]] | None:
+        """Copies of all roles and bindings. None unless `is_synced`."""
+        return (dict(self._roles), list(self._bindings.values())) if self.is_synced() else None
+
+    def _apply(
+        self,
+        apply: Callable[[str, JsonObject], RbacChange | None],
+        event: str,
+        document: JsonObject,
+    ) -> None:
+        if (change := apply(event, document)) is not None:
+            for subscriber in self._subscribers:
+                subscriber(change)
+
+    def _apply_role(self, event: str, document: JsonObject) -> RoleChange | None:
+        role, rules = parse_role(document)
+        old = self._roles.pop(role, ())
+        if event == "DELETED":
+            rules = ()
+        else:
+            self._roles[role] = rules
+        return None if rules == old else RoleChange(role, rules)
+
+    def _apply_binding(self, event: str, document: JsonObject) -> BindingChange | None:
+        old = self._bindings.pop((namespace_of(document), name_of(document)), None)
+        new = None if event == "DELETED" else parse_binding(document)
+        if new is not None:
+            self._bindings[new.namespace, new.name] = new
+        return None if new == old else BindingChange(old, new)

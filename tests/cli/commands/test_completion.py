@@ -1,0 +1,66 @@
+"""What `kubectl_complete-countersign` prints for kubectl's own completion."""
+
+import sys
+
+import pytest
+
+from countersign.__main__ import complete
+from countersign.features.undo.cli.retained_records import Record
+from tests.support.fake_kubectl import install
+
+NAMES = ("delete-namespace-payments-3f9a1c2e", "delete-namespace-billing-7b01d4aa")
+
+
+@pytest.fixture
+def kubectl(tmp_path, monkeypatch):
+    """Prints two names, for the context `prod` alone."""
+    lines = "".join(f"echo changerequest.kube-countersign.dev/{name}\n" for name in NAMES)
+    install(
+        tmp_path,
+        monkeypatch,
+        f'case "$*" in "--context=prod "*"-o name") ;; *) exit 1 ;; esac\n{lines}',
+    )
+
+
+@pytest.mark.usefixtures("kubectl")
+@pytest.mark.parametrize(
+    ("words", "shown"),
+    [
+        (["app"], ["approve\tread a change request, and sign that it may happen", ":4"]),
+        (["approve", "--context", "prod", ""], [*NAMES, ":4"]),
+        (["approve", "--context=prod", "delete-namespace-p"], [NAMES[0], ":4"]),
+        (["reject", "--comment", "no", NAMES[0], "--context=prod", ""], [NAMES[1], ":4"]),
+        (["approve", ""], [":4"]),
+        (["approve", "--con"], [":4"]),
+        (["log", ""], [":4"]),
+        (["approve", "--key", "~/"], [":0"]),
+    ],
+)
+def test_what_is_offered(words, shown, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", *words])
+    assert complete() == 0
+    assert capsys.readouterr().out.splitlines() == shown
+
+
+def test_names_of_what_can_come_back(monkeypatch, capsys):
+    kept = [
+        Record(
+            "delete-namespace-payments-1",
+            "",
+            {},
+            {"target": {"resource": "namespaces", "name": "payments"}},
+            "",
+        )
+    ]
+    monkeypatch.setattr("countersign.features.undo.cli.retained_records.records", lambda _: kept)
+    monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", "undo", "pay"])
+    complete()
+    assert capsys.readouterr().out.splitlines() == ["payments", ":4"]
+
+
+def test_all_commands_for_people(monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", ""])
+    complete()
+    offered = {line.partition("\t")[0] for line in capsys.readouterr().out.splitlines()}
+    assert {"show", "approve", "reject"} < offered
+    assert not {"webhook", "operator", "COMMAND"} & offered

@@ -1,0 +1,236 @@
+"""`kubectl countersign`: what waits, and for whom."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from countersign.api.types import Losses, Meta, Requester, Target
+from countersign.cli.commands import list as pending
+from countersign.cli.commands.list import list_command
+from countersign.cli.kubectl import KubectlError
+from countersign.presentation.change_requests import fits_a_list
+from tests.support.objects import NOW, change_request
+from tests.support.signing_desk import PAYMENTS, Desk, asked, looked_at, reviewer
+from tests.support.world import HandClock, World
+
+KIRA = Requester("kira", "kira", ("kira",), ("bob",))
+BILLING = asked("billing", 0x7B01D4AA, requester=KIRA, losses=Losses(0, 0), required=2)
+
+
+@pytest.fixture
+def listed(monkeypatch, capsys):
+    def run(desk, *arguments):
+        monkeypatch.setattr(pending, "kubectl_of", lambda _: desk)
+        monkeypatch.setattr(pending, "SystemClock", lambda: HandClock(World(NOW)))
+        assert list_command(arguments) == 0
+        return capsys.readouterr().out
+
+    return run
+
+
+def test_what_waits_for_me_comes_first(listed):
+    desk = Desk(BILLING, change_request()).harmless()
+    desk.set_status(PAYMENTS, **looked_at("Serving", lost="load balancer payments/web"))
+    assert listed(desk).splitlines() == [
+        "Waiting for you, bob:",
+        "NAME                                 IN USE   LOST FOR GOOD                CAN BE BROUGHT BACK   ASKED BY   SIGNED   TIME LEFT",
+        "delete-namespace-payments-00000000   yes      load balancer payments/web   until 29 November     kiro       0 of 1   24h",
+        "",
+        "Read and sign it: countersign approve delete-namespace-payments-00000000",
+        "",
+        "Waiting for others:",
+        "NAME                                IN USE   LOST FOR GOOD   CAN BE BROUGHT BACK   ASKED BY   SIGNED   TIME LEFT",
+        "delete-namespace-billing-7b01d4aa   no       -               until 29 November     kira       0 of 2   24h",
+    ]
+
+
+def test_the_command_to_copy_signs_on_the_same_cluster(listed):
+    shown = listed(Desk(change_request()), "--context", "prod", "--kubeconfig=my clusters")
+    assert (
+        f"Read and sign it: countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n"
+        in shown
+    )
+
+
+def test_what_somebody_can_confirm_is_theirs(listed):
+    desk = Desk(
+        BILLING,
+        change_request(requester=Requester("dora@example.com", "dora@example.com")),
+        username="dora@example.com",
+    )
+    desk.put(
+        {
+            **reviewer("bob"),
+            "metadata": {"name": "dora"},
+            "spec": {"usernames": ["dora@example.com"]},
+        }
+    )
+    desk.set_status(PAYMENTS, confirmer="dora")
+    own, _, others = listed(desk).partition("\nWaiting for others:\n")
+    assert own.startswith("Asked with your login, dora, and waiting for your touch:\nNAME")
+    assert own.endswith(
+        f"\nIf you asked for this, read it and touch your key: countersign confirm {PAYMENTS}\n"
+    )
+    assert "billing" in others
+
+
+def test_only_the_latest_round_is_listed_also_of_another_version_of_the_api(listed):
+    target = change_request().target
+    newer = change_request(
+        meta=Meta("delete-namespace-payments-11111111", created=NOW),
+        target=replace(target, version="v2"),
+        round=2,
+    )
+    shown = listed(Desk(change_request(), newer))
+    assert ("payments-11111111" in shown, "payments-00000000" in shown) == (True, False)
+
+
+def test_an_environment_has_come_to_require_more(listed):
+    """The agent is told the same number."""
+    desk = Desk(change_request())
+    desk.set_status(PAYMENTS, signed="1 of 2: carol")
+    assert "   1 of 2: carol   " in listed(desk)
+
+
+def test_nothing_tells_an_agent_to_sign(listed):
+    desk = Desk(change_request(), username="system:serviceaccount:agents:kiro")
+    desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError(
+        "no", "Error from server (Forbidden): …"
+    )
+    shown = listed(desk)
+    assert "approve" not in shown
+    assert shown.startswith("Waiting for signatures, not for yours:\nNAME")
+
+
+def test_other_errors_are_told(listed):
+    desk = Desk(change_request())
+    desk.answers["get", "reviewers.kube-countersign.dev"] = KubectlError("The API server is away.")
+    with pytest.raises(KubectlError, match="away"):
+        listed(desk)
+
+
+def test_scripts_get_what_kubectl_prints(listed):
+    desk = Desk(change_request())
+    desk.answers[
+        "get",
+        "changerequests.kube-countersign.dev",
+        "--field-selector=status.outcome=Pending",
+        "-o",
+        "name",
+    ] = "one\n"
+    assert listed(desk, "-o", "name") == "one\n"
+
+
+def test_live_until_ctrl_c(monkeypatch, listed, capsys):
+    desk, naps = Desk(change_request()), iter([None])
+
+    def sleep(_):
+        if next(naps, KeyboardInterrupt) is KeyboardInterrupt:
+            raise KeyboardInterrupt
+        desk.set_status(PAYMENTS, outcome="Rejected")
+
+    monkeypatch.setattr("time.sleep", sleep)
+    with pytest.raises(KeyboardInterrupt):
+        listed(desk, "-w")
+    first, _, then = capsys.readouterr().out.partition("Nothing waits")
+    assert first.startswith("Waiting for you, bob:")
+    assert then == " for signatures.\n"
+
+
+REFUSED = KubectlError(
+    "refused",
+    "The connection to the server shop:6443 was refused - did you specify the right host or port?",
+)
+FORBIDDEN = KubectlError("may not", "Error from server (Forbidden): …")
+
+
+def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(
+    monkeypatch, listed, capsys
+):
+    desk, read = Desk(change_request()), Desk.read
+    outages = iter([REFUSED, REFUSED, FORBIDDEN, None, *[FORBIDDEN] * 5])
+    monkeypatch.setattr("time.sleep", lambda _: setattr(desk, "outage", next(outages)))
+
+    def reading(*arguments):
+        if outage := getattr(desk, "outage", None):
+            raise outage
+        return read(desk, *arguments)
+
+    monkeypatch.setattr(desk, "read", reading)
+    with pytest.raises(KubectlError, match="may not"):
+        listed(desk, "-w")
+    shown = capsys.readouterr().out
+    assert shown.count("This goes on trying: refused\n") == 1
+    assert shown.count("Waiting for you, bob:") == 2
+
+
+@pytest.mark.parametrize(("last", "mine"), [("anna", True), ("dora", False)])
+def test_who_comes_after_the_names_of_a_long_list_may_be_meant(listed, last, mine):
+    desk = Desk(change_request())
+    desk.set_status(PAYMENTS, eligibleReviewers=["alma", last, "and 80 more"])
+    assert ("Waiting for you, bob:" in listed(desk)) is mine
+
+
+def after(minutes):
+    """When a request ends that was made so much later."""
+    return NOW + timedelta(hours=24, minutes=minutes)
+
+
+def test_what_belongs_together_has_one_command(listed):
+    previews = [
+        asked(f"preview-{number}", number, expires_at=after(number * 4)) for number in range(4)
+    ]
+    much_later = asked("shop", 0x77, expires_at=after(60))
+    others = asked(
+        "crm", 0x88, expires_at=after(1), requester=Requester("kira", "kira", ("kira",), ("alice",))
+    )
+    shown = listed(Desk(much_later, *previews, others))
+    first, command, rest = shown.partition(
+        "\nRead these 4, and sign once for all: countersign approve 00000000 00000001 00000002 00000003\n\n"
+    )
+    assert command
+    assert first.count("preview-") == 4
+    assert "preview" not in rest
+    assert rest.endswith("Read and sign it: countersign approve delete-namespace-shop-00000077\n")
+
+
+def test_one_namespace_is_one_piece_of_work(listed):
+    claims = [
+        asked(
+            name,
+            number,
+            expires_at=after(number * 60),
+            target=Target("", "v1", "persistentvolumeclaims", name, "shop", uid=name),
+        )
+        for number, name in enumerate(("data-0", "data-1"))
+    ]
+    assert "approve 00000000 00000001\n" in listed(Desk(*claims))
+
+
+def test_a_change_of_protection_belongs_to_nothing(listed):
+    setting = Target(
+        "kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"
+    )
+    assert "sign once" not in listed(Desk(asked("shop", 1), asked("default", 2, target=setting)))
+
+
+def test_the_keys_of_forty_people_need_one_signature():
+    """Of those who confirm their own changes. A key that signs for others is read alone."""
+    key = (
+        "spec.confirmingKeys.yubikey: absent -> SHA256:D9T3DWeVKCd26brA0bfwsI6ywlgW+Yll1hXzDTzxi0c"
+    )
+    registered = 'spec.usernames: absent -> ["dave@example.com"]'
+
+    def fits(*lines, operation="CREATE"):
+        target = {"group": "kube-countersign.dev", "resource": "reviewers", "name": "dave"}
+        return fits_a_list(
+            {"spec": {"operation": operation, "target": target, "change": {"lines": lines}}}
+        )
+
+    assert fits(registered, key)
+    assert fits(key, operation="UPDATE")
+    assert not fits(registered)
+    assert not fits(registered, key, key.replace("confirmingKeys", "keys"))
+    assert not fits(key, 'spec.usernames: added "root"', operation="UPDATE")
+    assert not fits(key, "and 7 more lines")

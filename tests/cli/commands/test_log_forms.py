@@ -1,0 +1,352 @@
+"""The decision log as people have it: `log verify`, `log show` and `report --log` read each form,
+and find a changed record in it.
+"""
+
+import bz2
+import csv
+import gzip
+import io
+import json
+import lzma
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from countersign.cli.commands.log import log_command
+from countersign.cli.commands.report import report_command
+from countersign.decision_log import files
+from countersign.decision_log.record import Link, start
+from countersign.kube.times import rfc3339
+
+NOW = datetime.now(UTC).replace(microsecond=120_000)
+LONG = ["e" * 60 + str(number) for number in range(600)]
+"""Names of environments that make a record longer than container runtimes leave a line."""
+
+
+def decision(number):
+    return {
+        "time": rfc3339(NOW - timedelta(minutes=9 - number)),
+        "agents": ["kiro"],
+        "sponsors": ["alice"],
+        "user": 'oidc:"kiro", \\ {"x": 1} é\x1b[31m',
+        "environments": LONG if number == 3 else ["default"],
+        "operation": "DELETE",
+        "target": {"resource": "namespaces", "name": f"payments-{number}\x1b[31m"},
+        "decision": "Refuse",
+        "reason": "Pending",
+        "changeRequest": f"delete-namespace-payments-{number}",
+        "milliseconds": number / 2,
+    }
+
+
+def lines():
+    line, link = Link("webhook-a", "p1").append(
+        start(now=NOW - timedelta(minutes=10), version="0.1.0")
+    )
+    found = [line]
+    for number in range(1, 7):
+        line, link = link.append(decision(number))
+        found.append(line)
+    return found
+
+
+def text(lines, end="\n"):
+    return "".join(line + end for line in lines)
+
+
+def each(wrap):
+    """A form that has one line of JSON for each line."""
+    return lambda lines: text([json.dumps(wrap(line)) for line in lines]).encode()
+
+
+def prefixed(prefix):
+    return lambda lines: text(
+        [
+            prefix + line
+            for line in ["2026-12-21 21:00:00,123 INFO    countersign: listening", *lines]
+        ]
+    ).encode()
+
+
+def split(line):
+    return [line[start : start + 16_384] for start in range(0, len(line), 16_384)]
+
+
+def containerd(lines):
+    """/var/log/pods: lines of stderr may stand between the parts of one of stdout."""
+    parts = [
+        (part, "F" if part == split(line)[-1] else "P") for line in lines for part in split(line)
+    ]
+    return text(
+        [
+            f"{STAMP} stdout {tag} {part}\n{STAMP} stderr F 2026-12-21 INFO    x: y"
+            for part, tag in parts
+        ]
+    ).encode()
+
+
+def docker(lines):
+    parts = [part for line in lines for part in split(line + "\n")]
+    return text(
+        [
+            json.dumps({"log": part, "stream": "stdout", "time": STAMP}, separators=(",", ":"))
+            for part in parts
+        ]
+    ).encode()
+
+
+def google(line):
+    """Cloud Logging takes the time out, orders members anew, and writes 1.0 as 1."""
+    payload = {key: value for key, value in reversed(json.loads(line).items()) if key != "time"}
+    if payload.get("milliseconds") == int(payload.get("milliseconds", 0.5)):
+        payload["milliseconds"] = int(payload["milliseconds"])
+    time = json.loads(line)["time"].replace("120000Z", "12Z")
+    return {
+        "insertId": "1a",
+        "jsonPayload": payload,
+        "labels": {"k8s-pod/app": "countersign"},
+        "severity": "INFO",
+        "timestamp": time,
+    }
+
+
+def with_fractions(line):
+    """Scripts in Lua know no whole numbers."""
+    return {
+        key: float(value) if type(value) is int else value
+        for key, value in json.loads(line).items()
+    }
+
+
+def as_csv(lines):
+    file = io.StringIO()
+    csv.writer(file).writerows(
+        [["@timestamp", "@message", "labels"], *([STAMP, line, '{"a": "b"}'] for line in lines)]
+    )
+    return file.getvalue().encode()
+
+
+def merged(line):
+    return {
+        "@timestamp": STAMP,
+        "stream": "stdout",
+        "_p": "F",
+        **json.loads(line),
+        "kubernetes": {"pod_name": "webhook-a"},
+    }
+
+
+def loki(lines):
+    streams = [
+        {
+            "stream": {"app": "countersign"},
+            "values": [["1766350000000000000", line] for line in part],
+        }
+        for part in (lines[::2], lines[1::2])
+    ]
+    return json.dumps(
+        {"status": "success", "data": {"resultType": "streams", "result": streams}}
+    ).encode()
+
+
+STAMP = "2026-12-21T21:00:00.123456789Z"
+FORMS = {
+    "as written": lambda x: text(x).encode(),
+    "PowerShell 5": lambda x: text(x, "\r\n").encode("utf-16"),
+    "UTF-16 without a mark": lambda x: text(x, "\r\n").encode("utf-16-le"),
+    "PowerShell, UTF-8": lambda x: text(x, "\r\n").encode("utf-8-sig"),
+    "two files with marks": lambda x: (
+        text(x[:3]).encode("utf-8-sig") + text(x[3:]).encode("utf-8-sig")
+    ),
+    "kubectl logs --prefix": prefixed("[pod/countersign-webhook-5d8f-x2x9k/webhook] "),
+    "kubectl logs --timestamps": prefixed(f"{STAMP} "),
+    "kubectl logs with both": prefixed(f"[pod/countersign-webhook-5d8f-x2x9k/webhook] {STAMP} "),
+    "stern": prefixed("countersign-webhook-5d8f-x2x9k webhook "),
+    "journald": prefixed("Dec 21 21:00:00 node-7 webhook[812]: "),
+    "syslog": prefixed("<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 - - "),
+    "syslog with a level": prefixed("<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 INFO - "),
+    "syslog with structured data": prefixed(
+        r'<134>1 2026-12-21T21:00:00.003Z node-7 webhook 812 ID47 [k8s@32473 pod="webhook-a" app="a\"b\]\\"][x@1 y="{" z="{\"seq\":1}"] '
+        "\ufeff"
+    ),
+    "a node's file": containerd,
+    "Docker": docker,
+    "Vector": each(
+        lambda line: {
+            "file": "/var/log/pods/x/0.log",
+            "kubernetes": {"pod_labels": {"a": "b"}},
+            "message": line,
+            "stream": "stdout",
+        }
+    ),
+    "Vector's objects in S3, one after the other": lambda x: (
+        "\n".join(x[:2]) + "\n".join(x[2:5]) + "\n".join(x[5:])
+    ).encode(),
+    "Kinesis Firehose": lambda x: "".join(x).encode(),
+    "Fluent Bit": each(
+        lambda line: {"date": 1766350000.1, "log": line, "stream": "stdout", "logtag": "F"}
+    ),
+    "Fluent Bit, with a script": each(
+        lambda line: {"date": 1766350000.1, "parsed": with_fractions(line)}
+    ),
+    "Fluent Bit, merged": each(merged),
+    "Fluent Bit, merged and kept": each(lambda line: {**merged(line), "log": line}),
+    "Fluent Bit for CloudWatch": each(
+        lambda line: {"log": line, "log_processed": json.loads(line)}
+    ),
+    "logcli": lambda x: text(
+        [f'2026-12-21T21:00:00Z {{app="countersign", pod="a"}} {line}' for line in x[::-1]]
+    ).encode(),
+    "logcli, of labels with quotes": prefixed(
+        r'2026-12-21T21:00:00Z {app="counter\"sign\"", pod="{a}"} '
+    ),
+    "logcli without labels": lambda x: text(
+        [f"2026-12-21T21:00:00+01:00 {{}} {line}" for line in x[::-1]]
+    ).encode(),
+    "logcli -o jsonl": each(
+        lambda line: {"labels": {"app": "countersign"}, "line": line, "timestamp": STAMP}
+    ),
+    "Grafana": lambda x: json.dumps(
+        [{"line": line, "timestamp": "1766350000000000000", "fields": {}} for line in x]
+    ).encode(),
+    "Loki's API": loki,
+    "aws logs filter-log-events": lambda x: json.dumps(
+        {"events": [{"timestamp": 1, "message": line} for line in x]}, indent=4
+    ).encode(),
+    "aws logs tail": prefixed("2026-12-21T21:00:00.123000+00:00 countersign/webhook-a "),
+    "CloudWatch, exported to S3": lambda x: gzip.compress(
+        text([f"{STAMP} {line}" for line in x]).encode()
+    ),
+    "CloudWatch Insights, CSV": as_csv,
+    "gcloud logging read": lambda x: json.dumps(
+        [google(line) for line in x[::-1]], indent=2
+    ).encode(),
+    "Google Cloud, lines": each(google),
+    "Google Cloud, text": each(lambda line: {"textPayload": line, "timestamp": STAMP}),
+    "Elasticsearch": lambda x: json.dumps(
+        {"hits": {"hits": [{"_id": "a", "_source": {"message": line}} for line in x]}}
+    ).encode(),
+    "jq": lambda x: text([json.dumps(json.loads(line), indent=2) for line in x]).encode(),
+    "jq -s": lambda x: json.dumps(list(map(json.loads, x)), indent=2).encode(),
+    "jq -cs": lambda x: json.dumps(list(map(json.loads, x))).encode(),
+    "an array, one record a line": lambda x: ("[" + ",\n".join(x) + "]").encode(),
+    "gzip": lambda x: gzip.compress(text(x).encode()),
+    "several in gzip": lambda x: b"".join(gzip.compress(text([line]).encode()) for line in x),
+    "bzip2": lambda x: bz2.compress(text(x).encode()),
+    "xz, of UTF-16": lambda x: lzma.compress(text(x).encode("utf-16")),
+    "newest first": lambda x: text(x[::-1]).encode(),
+}
+
+
+@pytest.fixture(params=[1 << 21, 40_000], ids=["at once", "in pieces"])
+def piece(request, monkeypatch):
+    """Large JSON documents are read in pieces."""
+    monkeypatch.setattr(files, "_PIECE", request.param)
+
+
+@pytest.mark.usefixtures("piece")
+@pytest.mark.parametrize("form", FORMS)
+def test_each_form_is_read_by_each_command(form, tmp_path, capsys):
+    file = tmp_path / "log"
+    file.write_bytes(FORMS[form](lines()))
+    assert log_command(["verify", str(file)]) == 0, capsys.readouterr().err
+    said = capsys.readouterr().out
+    assert said.startswith(
+        "7 records of 1 process: every line is as it was written, and none is missing.\n  webhook-a/p1 ends with record 6.\n"
+    )
+    assert log_command(["show", str(file)]) == 0
+    shown = capsys.readouterr().out
+    assert shown.count("\n") == 7
+    assert all(f"DELETE namespaces payments-{number}" in shown for number in range(1, 7))
+    assert "\x1b" not in shown
+    assert report_command(["--log", str(file), "-o", "json"]) == 0
+    assert sorted(
+        (row["requester"], row["held"]) for row in json.loads(capsys.readouterr().out)
+    ) == [("kiro", 1), ("kiro", 5)]
+
+
+@pytest.mark.parametrize("number", [1, 3, 6])
+@pytest.mark.parametrize("form", FORMS)
+def test_a_changed_record_is_found_in_each_form(form, number, tmp_path, capsys):
+    file, changed = tmp_path / "log", lines()
+    changed[number] = changed[number].replace('"Refuse"', '"Allow"')
+    file.write_bytes(FORMS[form](changed))
+    assert log_command(["verify", str(file)]) == 1
+    assert capsys.readouterr().err == (
+        f"Record {number} of webhook-a/p1 was changed: its content does not have the hash that it states.\n"
+        "This log is not as it was written: 1 fault in 7 records.\n"
+    )
+
+
+@pytest.mark.parametrize("form", ["Fluent Bit, merged and kept", "Fluent Bit for CloudWatch"])
+def test_a_line_and_what_a_collector_made_of_it_may_not_differ(form, tmp_path, capsys):
+    """Other readers may take the other one."""
+    file, whole = tmp_path / "log", FORMS[form](lines())
+    for written in ('"Refuse"', '\\"Refuse\\"'):
+        assert whole.decode().count(written) >= 6
+        file.write_text(whole.decode().replace(written, written.replace("Refuse", "Allow"), 1))
+        assert log_command(["verify", str(file)]) == 1
+        assert "Record 1 of webhook-a/p1 was changed" in capsys.readouterr().err
+
+
+def test_what_a_collector_added_is_named(tmp_path, capsys):
+    """Else somebody could add a word to a record, unnoticed."""
+    file = tmp_path / "log"
+    file.write_bytes(FORMS["Fluent Bit, merged"](lines()))
+    assert log_command(["verify", str(file)]) == 0
+    assert (
+        "No hash covers what collectors add to records: @timestamp, _p, kubernetes, stream.\n"
+        in capsys.readouterr().out
+    )
+
+
+OTHERS = {
+    "empty": (b"", "It is empty."),
+    "stderr": (
+        b"2026-12-21 21:00:00,123 INFO    countersign: listening\n",
+        "It looks like what a process writes to stderr",
+    ),
+    "audit log": (
+        b'{"kind":"Event","apiVersion":"audit.k8s.io/v1","level":"Metadata"}\n',
+        "the API server's audit log",
+    ),
+    "change requests": (
+        b'{\n "items": [{"apiVersion": "kube-countersign.dev/v1alpha1"}]}',
+        "It looks like Countersign's objects",
+    ),
+    "YAML": (
+        b"---\ninsertId: a\njsonPayload:\n  agents:\n  - kiro\n",
+        "It looks like YAML: export JSON instead",
+    ),
+    "zip": (b"PK\x03\x04\x14\x00", "It looks like a zip archive"),
+    "other JSON": (b'{"level":"info"}\n', "It looks like JSON of something else: export"),
+    "no end of lists": (b"[" * 1_000_000, "It looks like JSON of something else: export"),
+    "no JSON, on one line": (b'{""' * 1_000_000, "It begins with "),
+    "other text": (b"Dear \x1b[31mBob\n", "It begins with 'Dear \\x1b[31mBob'."),
+}
+
+
+@pytest.mark.timeout(20)  # the longest takes a fifth of a second
+@pytest.mark.parametrize(
+    "command", [["log", "verify"], ["log", "show"], ["report", "--log"]], ids=" ".join
+)
+@pytest.mark.parametrize("what", OTHERS)
+def test_a_file_without_a_record_is_named(what, command, tmp_path, capsys):
+    content, words = OTHERS[what]
+    file = tmp_path / "file"
+    file.write_bytes(content)
+    run = log_command if command[0] == "log" else report_command
+    assert run([*command[1:], str(file)]) == 2
+    out, err = capsys.readouterr()
+    assert (out, err.count("\n")) == ("", 1)
+    assert err.startswith(f"There is no decision record in {file}. ")
+    assert words in err
+
+
+def test_an_archive_that_was_cut_off_is_said(tmp_path, capsys):
+    file = tmp_path / "log.gz"
+    file.write_bytes(gzip.compress(text(lines()).encode())[:-20])
+    assert log_command(["verify", str(file)]) == 2
+    assert (
+        "log.gz cannot be read to its end: Compressed file ended before" in capsys.readouterr().err
+    )

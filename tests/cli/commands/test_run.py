@@ -1,0 +1,588 @@
+"""`kubectl countersign run`: a real child process, and a kubectl that is a script."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from countersign.cli.agent_kubeconfig import kubeconfig_with_token
+from countersign.cli.agent_setup import agent_documents, marked_agents
+from countersign.cli.commands.run import run_agent
+from countersign.cli.kubectl import KubectlError
+from countersign.kube.errors import CountersignError
+from tests.support.fake_kubectl import CONTEXT, FakeKubectl
+
+IDENTITY = agent_documents("kiro", ["alice@example.com"])[1]
+CONFIG = {
+    "clusters": [
+        {
+            "name": "shop",
+            "cluster": {"server": "https://shop.example.com", "certificate-authority-data": "Q0E="},
+        }
+    ],
+    "contexts": [
+        {"name": "mine", "context": {"cluster": "shop", "user": "alice", "namespace": "payments"}}
+    ],
+    "users": [{"name": "alice", "user": {"client-key-data": "the-persons-own-key"}}],
+}
+TOKEN = {
+    "kind": "TokenRequest",
+    "status": {"token": "the-agents-token", "expirationTimestamp": "2026-12-21T07:00:00Z"},
+}
+KUBECTL = """\
+#!/bin/sh
+echo "$@" >> calls
+case "$1 $2" in
+  "get agentidentities.kube-countersign.dev") cat identity.json ;;
+  "config view") cat config.json ;;
+  "auth whoami") printf '{"status": {"userInfo": {"username": "alice@example.com"}}}' ;;
+  "--kubeconfig="*" auth") test -e whoami.json || { echo 'error: You must be logged in to the server (Unauthorized)' >&2; exit 1; }; cat whoami.json ;;
+  "create token") test -e token.json || { echo 'error: no tokens today' >&2; exit 1; }; cat token.json ;;
+  *) echo "unexpected: $*" >&2; exit 1 ;;
+esac
+"""
+LOOK = """\
+import json, os, pathlib, subprocess
+config = pathlib.Path(os.environ["KUBECONFIG"])
+document = json.loads(config.read_text())
+plugin = document["users"][0]["user"]["exec"]
+pathlib.Path("seen.json").write_text(json.dumps({
+    "environment": dict(os.environ),
+    "config": document,
+    "credential": json.loads(subprocess.run([plugin["command"], *plugin["args"]], capture_output=True, check=True).stdout),
+    "modes": [oct(each.stat().st_mode & 0o777) for each in (config.parent, *sorted(config.parent.iterdir()))],
+}))
+"""
+COPY = 'import os, pathlib; pathlib.Path("seen.json").write_text(pathlib.Path(os.environ["KUBECONFIG"]).read_text())'
+WAIT = """\
+import pathlib, os, signal, sys, time
+def end(number, frame):
+    pathlib.Path("heard").write_text(str(number))
+    sys.exit(7)
+signal.signal(signal.SIGTERM, end)
+signal.signal(signal.SIGINT, end)
+pathlib.Path("folder.new").write_text(str(pathlib.Path(os.environ["KUBECONFIG"]).parent))
+os.rename("folder.new", "folder")
+time.sleep(30)
+"""
+
+
+@pytest.fixture
+def home(tmp_path):
+    """The folder in which everything runs, with the fake kubectl."""
+    (tmp_path / "kubectl").write_text(KUBECTL)
+    (tmp_path / "kubectl").chmod(0o755)
+    whoami = {"status": {"userInfo": {"username": "system:serviceaccount:agents:kiro"}}}
+    for name, document in (
+        ("identity", IDENTITY),
+        ("config", CONFIG),
+        ("token", TOKEN),
+        ("whoami", whoami),
+    ):
+        (tmp_path / f"{name}.json").write_text(json.dumps(document))
+    (tmp_path / "tmp").mkdir()
+    return tmp_path
+
+
+def start(home, *arguments, **more):
+    inherited = {name: os.environ[name] for name in ("LANG", "PYTHONPATH") if name in os.environ}
+    environment = {
+        **inherited,
+        "PATH": f"{home}:{os.environ['PATH']}",
+        "HOME": str(home),
+        "TMPDIR": str(home / "tmp"),
+        **more,
+    }
+    return subprocess.Popen(
+        [sys.executable, "-m", "countersign", *arguments],
+        cwd=home,
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        # Without a terminal, so that a signal comes from `kill`, and not from its keyboard.
+        start_new_session=True,
+    )
+
+
+def finish(process):
+    out, err = process.communicate(timeout=60)
+    return process.returncode, out, err
+
+
+def test_the_child_has_the_agents_credentials_and_none_of_the_persons(home):
+    own = {
+        "SSH_AUTH_SOCK": "/agent",
+        "AWS_PROFILE": "prod",
+        "GH_TOKEN": "mine",
+        "DATABASE_URL": "postgres://me:secret@db/shop",
+    }
+    kept = {
+        "NPM_TOKEN": "kept",
+        "ANTHROPIC_API_KEY": "the agent's",
+        "HTTPS_PROXY": "http://a:b@proxy",
+        "EDITOR": "vi",
+    }
+    arguments = ("run", "--keep", "NPM_TOKEN", "kiro", "--", sys.executable, "-c", LOOK)
+    status, out, err = finish(start(home, *arguments, KUBECONFIG="/persons", **own, **kept))
+
+    assert (status, out) == (0, ""), err
+    seen = json.loads((home / "seen.json").read_text())
+    assert not own.keys() & seen["environment"].keys()
+    assert {name: seen["environment"].get(name) for name in kept} == kept
+    assert seen["credential"]["status"] == TOKEN["status"]
+    assert "the-persons-own-key" not in json.dumps(seen)
+    assert seen["config"]["clusters"] == CONFIG["clusters"]
+    context = {"cluster": "shop", "user": "kiro@shop", "namespace": "payments"}
+    assert seen["config"]["contexts"] == [{"name": "mine", "context": context}], (
+        "Makefiles and Terraform name it"
+    )
+    assert seen["modes"] == ["0o700", "0o600", "0o600"]
+    assert list((home / "tmp").iterdir()) == []
+    assert "AWS_PROFILE, DATABASE_URL, GH_TOKEN, SSH_AUTH_SOCK" in err
+
+
+def test_what_the_child_can_still_reach_is_said_once(home):
+    (home / ".kube").mkdir()
+    (home / ".kube/config").touch()
+    (home / "prod.yaml").touch()
+    (home / ".ssh").mkdir()
+    kubeconfigs = os.pathsep.join(
+        [str(home / "prod.yaml"), str(home / "gone.yaml"), str(home / ".kube/config")]
+    )
+    _, _, err = finish(start(home, "run", "kiro", "--", "true", KUBECONFIG=kubeconfigs))
+    assert err.count("It can also use another login: ~/.kube/config, ~/prod.yaml.") == 1
+    assert err.count("among them ~/.ssh.") == 1
+    assert ".aws" not in err
+
+
+def test_exit_status_is_the_childs(home):
+    assert finish(start(home, "run", "kiro", "--", "sh", "-c", "exit 42"))[0] == 42
+    assert finish(start(home, "run", "kiro", "--", "sh", "-c", "kill -9 $$"))[0] == 128 + 9
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_a_signal_ends_the_child_first_and_leaves_nothing(home, number):
+    # A shell's background, in which these tests may run, ignores it.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    process = start(home, "run", "kiro", "--", sys.executable, "-c", WAIT)
+    until = time.monotonic() + 30
+    while not (home / "folder").exists():
+        assert time.monotonic() < until, "the child did not start"
+        time.sleep(0.02)
+    folder = Path((home / "folder").read_text())
+    assert folder.exists()
+    process.send_signal(number)
+
+    status, _, err = finish(process)
+    assert (status, (home / "heard").read_text()) == (7, str(int(number))), err
+    assert not folder.exists()
+
+
+@pytest.mark.parametrize("arguments", [["run", "kiro", "--", "true"], ["kubeconfig", "kiro"]])
+def test_a_signal_while_kubectl_hangs_ends_it_at_once_and_leaves_no_token(home, arguments):
+    (home / "whoami.json").unlink()
+    os.mkfifo(home / "whoami.json")
+    process = start(home, *arguments)
+    until = time.monotonic() + 30
+    while "--kubeconfig=" not in (
+        (home / "calls").read_text() if (home / "calls").exists() else ""
+    ):
+        assert time.monotonic() < until, "it did not log in"
+        time.sleep(0.02)
+    process.terminate()
+    try:
+        assert finish(process)[0] == 128 + signal.SIGTERM
+    finally:
+        os.close(os.open(home / "whoami.json", os.O_RDWR))  # ends a `cat` that still waits
+    assert list((home / "tmp").iterdir()) == []
+
+
+def test_without_a_token_nothing_is_started_and_nothing_is_left(home):
+    (home / "token.json").unlink()
+    status, _, err = finish(start(home, "run", "kiro", "--", "touch", "started"))
+    assert (status, err) == (1, "error: no tokens today\n")
+    assert not (home / "started").exists()
+    assert list((home / "tmp").iterdir()) == []
+
+
+def test_no_command_and_no_such_program(home):
+    status, _, err = finish(start(home, "run", "kiro"))
+    assert (status, "run kiro -- claude" in err) == (2, True)
+    status, _, err = finish(start(home, "run", "kiro", "claude", "-p", "two words"))
+    assert (
+        status,
+        err.splitlines()[-1].endswith(
+            "before the command: countersign run kiro -- claude -p 'two words'"
+        ),
+    ) == (2, True)
+    status, _, err = finish(start(home, "run", "kiro", "--nwe", "--", "true"))
+    assert (status, "unrecognized arguments: --nwe" in err) == (2, True)
+    status, _, err = finish(start(home, "run", "kiro", "--", "no-such-agent"))
+    assert status == 1
+    assert err.startswith(
+        "error: There is no program 'no-such-agent' in the PATH. If it is an alias"
+    )
+    assert not (home / "calls").exists()
+
+
+def test_a_kubeconfig_to_hand_on(home):
+    status, out, err = finish(start(home, "kubeconfig", "kiro", "--duration", "8h", "-n", "web"))
+    assert (status, err) == (0, "The token ends at 2026-12-21T07:00:00Z.\n")
+    made = json.loads(out)
+    assert made["users"] == [{"name": "kiro@shop", "user": {"token": "the-agents-token"}}]
+    assert made["current-context"] == "kiro@shop", "people merge it with theirs"
+    assert made["contexts"][0]["context"]["namespace"] == "web"
+    assert "create token kiro --namespace=agents --duration=8h" in (home / "calls").read_text()
+
+
+def cluster(*objects, **answers):
+    return FakeKubectl(
+        *objects,
+        username="alice@example.com",
+        answers={
+            CONTEXT: CONFIG,
+            ("config", "view", "--raw"): CONFIG,
+            ("create", "token", "kiro", "--namespace=agents", "--duration=1h"): answers.get(
+                "token", TOKEN
+            ),
+        },
+    )
+
+
+def test_a_closed_terminal_does_not_end_the_renewals(monkeypatch):
+    fake = cluster(IDENTITY)
+    terminal = fake.typing()
+
+    def run(_command, _environment, renew, _wait):
+        fake.answers["create", "token", "kiro", "--namespace=agents", "--duration=1h"] = (
+            KubectlError("no network")
+        )
+        monkeypatch.setattr(terminal, "say", Mock(side_effect=BrokenPipeError))
+        assert renew() > 0
+        return 0
+
+    monkeypatch.setattr("countersign.cli.child_process.run", run)
+    assert run_agent([fake], "kiro", ["true"], terminal=terminal) == 0
+    assert terminal.say.called
+
+
+def test_an_agent_that_is_not_there_can_be_made_with_the_line_in_the_error():
+    with pytest.raises(
+        CountersignError, match=r"\nTo make it: countersign run --new kiro -- COMMAND$"
+    ):
+        run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
+
+
+def test_without_a_temporary_folder_it_says_what_to_do(monkeypatch):
+    monkeypatch.setattr(
+        "tempfile.TemporaryDirectory",
+        Mock(side_effect=FileNotFoundError(2, "No usable temporary directory found")),
+    )
+    with pytest.raises(CountersignError, match=r"No usable .* set TMPDIR"):
+        run_agent([cluster(IDENTITY)], "kiro", ["true"], terminal=cluster().typing())
+
+
+def test_a_new_agent_is_shown_and_asked_about_then_made():
+    fake = cluster()
+    assert (
+        run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True, namespace="shop")
+        == 0
+    )
+    made = [document for _, document in fake.written]
+    assert made == agent_documents(
+        "kiro", ["alice@example.com"], new_namespace=True, only_in=["shop"]
+    )
+    for shown in (
+        "kind: ServiceAccount",
+        "- alice@example.com",
+        "name: countersign-agent",
+        "namespace: shop",
+    ):
+        assert shown in fake.shown
+
+
+def test_made_in_part_is_finished():
+    everything = agent_documents("kiro", ["alice@example.com"], new_namespace=True)
+    fake = cluster(*everything[:-1])
+    assert run_agent([fake], "kiro", ["true"], terminal=fake.typing("yes"), new=True) == 0
+    assert [document for _, document in fake.written] == everything[-1:]
+
+
+def test_another_agent_of_that_name_gets_no_rights():
+    [*_, theirs, _] = agent_documents("kiro", ["carol@example.com"], namespace="theirs")
+    fake = cluster(theirs)
+    with pytest.raises(CountersignError, match="leave out --new"):
+        run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True)
+    assert "ClusterRoleBinding" not in [document["kind"] for _, document in fake.written]
+
+
+def test_an_agent_that_is_not_there_and_one_without_an_account():
+    with pytest.raises(CountersignError, match="run --new kiro"):
+        run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
+    with pytest.raises(CountersignError, match="has no ServiceAccount, and so no token"):
+        kubeconfig_with_token(cluster(ASSISTED), "assisted", "1h", "")
+
+
+ASSISTED = marked_agents("assisted", "via-agent")[0]
+ASSISTED["metadata"] |= {"uid": "u", "resourceVersion": "1"}
+
+
+def marked(home, *groups):
+    """The person's context logs in as them, with these groups."""
+    (home / "identity.json").write_text(json.dumps(ASSISTED))
+    whoami = {
+        "status": {"userInfo": {"username": "frank@example.com", "groups": ["developers", *groups]}}
+    }
+    (home / "whoami.json").write_text(json.dumps(whoami))
+
+
+def test_a_login_that_marks_an_agent_is_used_as_it_is(home):
+    """So that the agent has its human's rights, and Helm works."""
+    marked(home, "via-agent")
+    status, _, err = finish(start(home, "run", "assisted", "--", sys.executable, "-c", COPY))
+    assert status == 0, err
+    assert "assisted runs as frank@example.com, known as an agent" in err
+    seen = json.loads((home / "seen.json").read_text())
+    assert seen["users"] == [{"name": "assisted@shop", "user": CONFIG["users"][0]["user"]}]
+    assert "create token" not in (home / "calls").read_text()
+
+
+def test_a_persons_own_login_starts_no_agent(home):
+    marked(home)
+    status, _, err = finish(start(home, "run", "assisted", "--", "touch", "started"))
+    assert status == 1
+    assert (
+        "logs in as frank@example.com, without the mark of the agent 'assisted': Group 'via-agent'"
+        in err
+    )
+    assert "--context NAME" in err
+    assert not (home / "started").exists()
+
+
+def test_a_marked_login_is_proven_as_the_agent_will_use_it(home):
+    """Without the variables that are left out: a cloud's login program may need one."""
+    marked(home, "via-agent")
+    profile = 'test "$AWS_PROFILE" || { echo no profile >&2; exit 1; };'
+    (home / "kubectl").write_text(
+        KUBECTL.replace('"--kubeconfig="*" auth")', f'"--kubeconfig="*" auth") {profile}')
+    )
+    status, _, err = finish(start(home, "run", "assisted", "--", "true", AWS_PROFILE="agent"))
+    assert (status, "no profile" in err, "--keep NAME" in err) == (1, True, True)
+    assert (
+        finish(
+            start(
+                home, "run", "--keep", "AWS_PROFILE", "assisted", "--", "true", AWS_PROFILE="agent"
+            )
+        )[0]
+        == 0
+    )
+
+
+def test_the_usual_contexts_of_the_same_cluster_have_the_agents_login_too(home):
+    """The person chose the context of the agent's login, and their Makefile names another one."""
+    marked(home, "via-agent")
+    shop = CONFIG["clusters"][0]["cluster"]
+    places = {
+        "shop": shop,
+        "old-name": {**shop, "extensions": [{"name": "minikube"}]},
+        "prod": {"server": "https://prod"},
+    }
+    places["tunnel"] = {**shop, "certificate-authority-data": "another"}
+    contexts = {"usual": "shop", "alias": "old-name", "prod": "prod", "tunnel": "tunnel"}
+    everything = {
+        "clusters": [{"name": name, "cluster": place} for name, place in places.items()],
+        "contexts": [
+            *CONFIG["contexts"],
+            *(
+                {"name": name, "context": {"cluster": place, "user": "frank"}}
+                for name, place in contexts.items()
+            ),
+        ],
+    }
+    assert contexts_seen(home, everything) == {
+        "mine": "assisted@shop",
+        "usual": "assisted@shop",
+        "alias": "assisted@shop",
+    }
+
+
+def test_behind_teleport_the_login_program_chooses_the_cluster(home):
+    """All its clusters have one address.
+
+    The name of another cluster must not lead the agent to this one.
+    """
+    marked(home, "via-agent")
+    chosen = {"mine": "shop", "usual": "shop", "prod": "prod"}
+    everything = {
+        "clusters": CONFIG["clusters"],
+        "contexts": [
+            {"name": name, "context": {"cluster": "shop", "user": name}} for name in chosen
+        ],
+        "users": [
+            {"name": name, "user": {"exec": {"args": ["kube", f"--kube-cluster={place}"]}}}
+            for name, place in chosen.items()
+        ],
+    }
+    assert contexts_seen(home, everything) == {"mine": "assisted@shop", "usual": "assisted@shop"}
+
+
+def contexts_seen(home, everything):
+    """The agent's contexts with their users, if the person's kubeconfig has all this."""
+    (home / "all.json").write_text(json.dumps(everything))
+    (home / "kubectl").write_text(
+        KUBECTL.replace(
+            "cat config.json", 'if [ "$3" = --minify ]; then cat config.json; else cat all.json; fi'
+        )
+    )
+    status, _, err = finish(start(home, "run", "assisted", "--", sys.executable, "-c", COPY))
+    assert status == 0, err
+    seen = json.loads((home / "seen.json").read_text())
+    assert seen["current-context"] == "mine"
+    return {each["name"]: each["context"]["user"] for each in seen["contexts"]}
+
+
+def test_several_clusters_keep_their_names(home):
+    there = {**CONFIG, "clusters": [{"name": "web", "cluster": {"server": "https://web"}}]}
+    there["contexts"] = [{"name": "theirs", "context": {"cluster": "web", "user": "alice"}}]
+    (home / "theirs.json").write_text(json.dumps(there))
+    named = 'case "$1" in --context=theirs) config=theirs.json; shift ;; --context=*) config=config.json; shift ;; esac\n'
+    (home / "kubectl").write_text(
+        KUBECTL.replace('case "$1 $2"', f'{named}case "$1 $2"').replace(
+            "cat config.json", "cat $config"
+        )
+    )
+    status, _, err = finish(
+        start(
+            home,
+            "run",
+            "--context=mine",
+            "--context=theirs",
+            "kiro",
+            "--",
+            sys.executable,
+            "-c",
+            LOOK,
+        )
+    )
+    assert status == 0, err
+    seen = json.loads((home / "seen.json").read_text())["config"]
+    assert [(each["name"], each["context"]["cluster"]) for each in seen["contexts"]] == [
+        ("mine", "shop"),
+        ("theirs", "web"),
+    ]
+    assert seen["current-context"] == "mine"
+    assert len({each["user"]["exec"]["args"][-1] for each in seen["users"]}) == 2, (
+        "each cluster has a token of its own"
+    )
+    assert err.count("kiro runs as") == 1
+
+
+# As `kubectl create token` of 1.36 says it.
+NO_TOKEN = KubectlError(
+    "…",
+    'error: failed to create token: serviceaccounts "x" is forbidden: User "alice@example.com" cannot create resource "serviceaccounts/token"',
+)
+
+
+def forbidden(verb, resource):
+    return KubectlError(
+        "…",
+        f'Error from server (Forbidden): it is forbidden: User "alice@example.com" cannot {verb} resource "{resource}"',
+    )
+
+
+@pytest.mark.parametrize("lacks", ["the identity", "a token", "rights to make it"])
+def test_who_may_not_start_it_learns_what_to_ask_for(lacks):
+    fake = cluster(IDENTITY, token=NO_TOKEN)
+    if lacks == "the identity":
+        fake.answers["get", "agentidentities.kube-countersign.dev", "kiro"] = forbidden(
+            "get", "agentidentities"
+        )
+    if lacks == "rights to make it":
+        fake.answers["get", "clusterrolebindings.rbac.authorization.k8s.io", "agent-kiro"] = (
+            forbidden("get", "clusterrolebindings")
+        )
+    with pytest.raises(
+        KubectlError,
+        match=r"(?s)administers the cluster.* add agent kiro --sponsor alice@example\.com$",
+    ):
+        run_agent([fake], "kiro", ["true"], terminal=fake.typing(), new=lacks.startswith("rights"))
+
+
+def test_an_account_of_somebody_elses_is_opened_by_its_name():
+    """`add agent` would make one of its own."""
+    fake = cluster(
+        {
+            **IDENTITY,
+            "spec": {
+                "sponsors": ["alice"],
+                "subjects": [{"kind": "ServiceAccount", "namespace": "ci", "name": "bot"}],
+            },
+        }
+    )
+    fake.answers["create", "token", "bot", "--namespace=ci", "--duration=1h"] = NO_TOKEN
+    with pytest.raises(
+        KubectlError,
+        match=r"(?s)--namespace=ci .*--resource-name=bot\n.*--role=run-bot --user=alice@example\.com",
+    ):
+        run_agent([fake], "kiro", ["true"], terminal=fake.typing())
+
+
+def test_a_refusal_by_a_policy_stays_as_it_is():
+    """More rights would not help a reviewer to run an agent of somebody else's."""
+    said = 'Error from server (Forbidden): serviceaccounts "kiro" is forbidden: ValidatingAdmissionPolicy denied: Reviewers may not get tokens of agents'
+    fake = cluster(IDENTITY, token=KubectlError("may not get tokens of agents", said))
+    with pytest.raises(KubectlError, match="may not get tokens of agents"):
+        run_agent([fake], "kiro", ["true"], terminal=fake.typing())
+
+
+def test_nothing_starts_where_the_agent_would_act_as_the_person(home):
+    """As behind Tailscale's proxy, which logs people in whatever token is sent."""
+    (home / "whoami.json").write_text('{"status": {"userInfo": {"username": "alice@example.com"}}}')
+    for command in (("run", "kiro", "--", "touch", "started"), ("kubeconfig", "kiro")):
+        status, out, err = finish(start(home, *command))
+        assert (status, out) == (1, "")
+        assert "would act as alice@example.com" in err
+    assert not (home / "started").exists()
+    assert list((home / "tmp").iterdir()) == []
+
+
+@pytest.mark.parametrize(("name", "warns"), [("tmux", True), ("claude", False)])
+def test_a_program_that_may_start_others_elsewhere_is_warned_of(home, name, warns):
+    (home / name).write_text("#!/bin/sh\necho started >&2\n")
+    (home / name).chmod(0o755)
+    _, _, err = finish(start(home, "run", "kiro", "--", str(home / name), "new-session"))
+    before, _, _ = err.partition("started")
+    assert ("may act as you" in before, "not as you." in before) == (warns, not warns)
+
+
+def reviewer(name, *usernames):
+    return {"kind": "Reviewer", "metadata": {"name": name}, "spec": {"usernames": list(usernames)}}
+
+
+@pytest.mark.parametrize(
+    ("sponsor", "is_told"),
+    [
+        ("alice@example.com", False),
+        ("Alice@Example.com", False),
+        ("alice", False),
+        ("alice@corp", False),
+        ("bob", True),
+    ],
+)
+def test_who_starts_somebody_elses_agent_is_told(sponsor, is_told):
+    people = (
+        reviewer("alice", "alice@example.com", "alice@corp"),
+        reviewer("bob", "bob@example.com"),
+    )
+    fake = cluster(agent_documents("kiro", [sponsor])[1], *people)
+    assert run_agent([fake], "kiro", ["true"], terminal=fake.typing()) == 0
+    assert (f"Its sponsor is {sponsor}, not you" in fake.shown) == is_told

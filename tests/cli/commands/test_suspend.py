@@ -1,0 +1,205 @@
+"""`suspend` and `resume` against a cluster in memory, and what other commands say about them."""
+
+import io
+import json
+from copy import deepcopy
+from datetime import timedelta
+
+import pytest
+
+from countersign.cli.commands.doctor_setup import State
+from countersign.cli.commands.resume import resume
+from countersign.cli.commands.suspend import suspend, suspend_command
+from countersign.cli.kubectl import KubectlError
+from countersign.cli.suspended_agents import active_agent_hints, check_suspensions
+from countersign.cli.terminal import Terminal
+from countersign.kube.errors import CountersignError
+from tests.support.world import HandClock, World
+
+KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
+FORBIDDEN = 'Error from server (Forbidden): User "bob" cannot do that'
+POLICIES = "admissionregistration.k8s.io"
+
+
+class Cluster:
+    """It has no admission. `operator`: whether one runs; `loads`: whether its policy is loaded."""
+
+    def __init__(self):
+        self.clock, self.screen = HandClock(World()), io.StringIO()
+        self.operator, self.loads, self.patch_error = True, True, ""
+        self.unreadable, self.authorized = "", True
+        spec = {"sponsors": ["alice"], "subjects": [KIRO]}
+        self.kiro = {"metadata": {"name": "kiro"}, "spec": spec, "status": {}}
+        self.lists = {"agentidentities": [self.kiro], "clusterroles": [], "clusterrolebindings": []}
+
+    def grant(self, name, verb, resource, group="", subjects=(KIRO,)):
+        rule = {"verbs": [verb], "resources": [resource], "apiGroups": [group]}
+        metadata, role = {"name": name}, {"kind": "ClusterRole", "name": name}
+        self.lists["clusterroles"].append({"metadata": metadata, "rules": [rule]})
+        self.lists["clusterrolebindings"].append(
+            {"metadata": metadata, "roleRef": role, "subjects": list(subjects)}
+        )
+
+    def read(self, *_):
+        return {"status": {"userInfo": {"username": "bob"}}}
+
+    def raw(self, verb, path, _=None):
+        last = path.rpartition("/")[2]
+        if verb == "create":
+            return {"status": {"allowed": self.authorized}}
+        if last in (self.unreadable, "countersign-jail"):
+            raise KubectlError(FORBIDDEN, FORBIDDEN)
+        if "/leases/" in path:
+            return {"spec": {"renewTime": str(self.operator and self.clock.monotonic())}}
+        return {"items": deepcopy(self.lists.get(last, []))}
+
+    def text(self, *arguments):
+        if self.patch_error:
+            raise KubectlError(self.patch_error, self.patch_error)
+        [patch] = [json.loads(each[8:]) for each in arguments if each.startswith("--patch=")]
+        status = self.kiro["status"]
+        status.update(patch.get("status", {}))
+        self.kiro["metadata"].update(patch.get("metadata", {}))
+        if "metadata" in patch and self.operator:
+            del status["suspension"]
+        if "--dry-run=server" in arguments and self.operator and self.loads:
+            said = (
+                "\"kiro\" is forbidden: ValidatingAdmissionPolicy 'countersign-suspended' with binding 'countersign-suspended' "
+                f"denied request: The suspension {status['suspension']['id']} is in force."
+            )
+            raise KubectlError(said, said)
+
+    def run(self, command, *names):
+        def pause(seconds):
+            self.clock.forward(timedelta(seconds=10 * seconds))
+
+        self.screen = io.StringIO()
+        return command(self, Terminal(self.screen), self.clock, names, pause=pause)
+
+    @property
+    def shown(self):
+        return self.screen.getvalue()
+
+
+@pytest.fixture
+def cluster():
+    return Cluster()
+
+
+def test_suspending_twice_keeps_the_first_suspension(cluster):
+    assert cluster.run(suspend) == 0
+    first = dict(cluster.kiro["status"]["suspension"])
+    assert cluster.run(suspend, "kiro") == 0
+    assert "Suspended already: kiro, by bob" in cluster.shown
+    assert cluster.kiro["status"]["suspension"] == first
+
+
+def test_a_misspelt_name_does_not_keep_the_others_running(cluster, capsys):
+    assert cluster.run(suspend, "kira", "kiro") == 1
+    assert "Did you mean kiro?" in capsys.readouterr().err
+    assert "Suspended: kiro." in cluster.shown
+
+
+@pytest.mark.parametrize("arguments", [[], ["kiro", "--all"]])
+def test_it_takes_names_or_all(arguments):
+    with pytest.raises(SystemExit, match="2"):
+        suspend_command(arguments)
+
+
+def test_without_an_operator_only_the_agents_own_bindings_are_to_be_deleted(cluster):
+    cluster.operator = False
+    cluster.grant("own; reboot", "delete", "pods")
+    cluster.grant("enters", "get", "pods/exec")
+    cluster.grant("reads", "get", "pods")
+    cluster.grant("team", "create", "pods", subjects=(KIRO, {"kind": "User", "name": "dora"}))
+    assert cluster.run(suspend, "kiro") == 1
+    assert "NOT IN FORCE: kiro can still write. No operator is running" in cluster.shown
+    assert [line.strip() for line in cluster.shown.splitlines() if "kubectl delete" in line] == [
+        "kubectl delete clusterrolebinding enters",
+        "kubectl delete clusterrolebinding 'own; reboot'",
+    ]
+    assert "ClusterRoleBinding/team" in cluster.shown
+    assert "reads" not in cluster.shown
+
+
+def test_an_operator_that_runs_is_no_proof(cluster):
+    cluster.loads = False
+    assert cluster.run(suspend, "kiro") == 1
+    assert "no dry run has proven it within 30 s" in cluster.shown
+    assert "Suspended: " not in cluster.shown
+
+
+def test_an_older_installation_is_named(cluster):
+    cluster.patch_error = "Only Countersign's operator writes the status of its objects."
+    assert cluster.run(suspend, "kiro") == 1
+    assert "cannot suspend agents: upgrade it" in cluster.shown
+
+
+def test_without_the_permission_it_names_the_role(cluster):
+    cluster.patch_error = FORBIDDEN
+    with pytest.raises(CountersignError, match="countersign-undo"):
+        cluster.run(suspend, "kiro")
+
+
+@pytest.mark.parametrize(
+    ("grant", "status"),
+    [
+        (("impersonate", "users"), 1),
+        (("impersonate:user-info", "users", "authentication.k8s.io"), 1),
+        (("delete", "validatingadmissionpolicybindings", POLICIES), 1),
+        (("update", "validatingwebhookconfigurations", POLICIES), 0),
+        (("create", "serviceaccounts/token"), 0),
+    ],
+)
+def test_only_what_admission_does_not_see_is_a_bypass(cluster, grant, status):
+    cluster.grant("wide", *grant)
+    assert cluster.run(suspend, "kiro") == status
+    assert ("Granted by ClusterRoleBinding/wide" in cluster.shown) == bool(status)
+    assert ("Remedy: take away" in cluster.shown) == bool(status)
+
+
+def test_other_authorizers_count_both_ways(cluster):
+    cluster.grant("wide", "impersonate", "users")
+    cluster.authorized = False
+    assert cluster.run(suspend, "kiro") == 0
+    cluster.kiro["status"]["bypasses"] = [
+        "CanImpersonate everywhere: it may act. Granted by another authorizer than RBAC."
+    ]
+    assert cluster.run(suspend, "kiro") == 1
+
+
+def test_bindings_that_cannot_be_listed_are_no_assurance(cluster):
+    cluster.unreadable = "rolebindings"
+    assert cluster.run(suspend, "kiro") == 1
+    assert "NOT CHECKED" in cluster.shown
+
+
+def test_resume_waits_for_the_operator(cluster):
+    cluster.run(suspend, "kiro")
+    cluster.operator = False
+    with pytest.raises(CountersignError, match="cannot write yet"):
+        cluster.run(resume, "kiro")
+    assert "Resumed" not in cluster.shown
+
+
+def test_undo_names_the_command_only_for_an_active_agent(cluster):
+    for by in ("kiro", "Kiro", "system:serviceaccount:agents:kiro"):
+        assert active_agent_hints(cluster, by)[0].endswith(" suspend kiro")
+    assert active_agent_hints(cluster, "dora@example.com") == []
+    cluster.run(suspend, "kiro")
+    assert active_agent_hints(cluster, "kiro") == []
+    assert cluster.run(resume) == 0
+    assert "still active" in active_agent_hints(cluster, "kiro")[0]
+
+
+def test_doctor_fails_until_the_operator_has_proven_this_suspension(cluster):
+    def states(message):
+        condition = {"type": "Suspended", "status": "True", "message": message}
+        cluster.kiro["status"]["conditions"] = [condition]
+        return [each.state for each in check_suspensions([cluster.kiro])]
+
+    assert states("") == []
+    cluster.run(suspend, "kiro")
+    assert states("Suspended by dora at 2020-01-01T00:00:00Z.") == [State.FAILED]
+    since = cluster.kiro["status"]["suspension"]["since"]
+    assert states(f"Suspended by bob at {since}.") == [State.CHECK]

@@ -1,0 +1,120 @@
+import os
+import subprocess
+import sys
+
+import pytest
+
+from countersign.cli import child_process
+from countersign.kube.errors import CountersignError
+from tests.support.conversation import CTRL_C, converse
+
+CREDENTIALS = """
+KUBECONFIG SSH_AUTH_SOCK GPG_AGENT_INFO AWS_ACCESS_KEY_ID AWS_PROFILE AZURE_CONFIG_DIR ARM_CLIENT_ID GOOGLE_APPLICATION_CREDENTIALS
+CLOUDSDK_CONFIG GITHUB_TOKEN VAULT_TOKEN PGPASSWORD TF_VAR_db_password DATADOG_API_KEY DOCKER_AUTH_CONFIG DOCKER_CONFIG NPM_CONFIG__AUTH
+SSH_PRIVATE_KEY KUBE_CONFIG_PATH KUBE_CONFIG_PATHS KUBE_CLIENT_KEY_DATA SOPS_AGE_KEY OP_SESSION_my BW_SESSION MYSQL_PWD PGPASSFILE SSHPASS
+"""
+OTHERS = """
+PATH HOME LANG TERM EDITOR SHELL VIRTUAL_ENV KEYBOARD XAUTHORITY GOPRIVATE XDG_SESSION_ID PWD TOKENIZERS_PARALLELISM
+OPENAI_API_KEY CLAUDE_CODE_OAUTH_TOKEN
+"""
+HANGING_UP = """\
+import os, signal, sys
+from countersign.workstation import child
+child.end_in_order()
+os.kill(os.getpid(), signal.SIGHUP)
+sys.exit(child.run(["/bin/sh", "-c", "kill -HUP $PPID; kill -INT $PPID; sleep 0.2; exit 3"], {}, lambda: 60, 60))
+"""
+
+COUNTING = """\
+import signal, time
+heard = []
+signal.signal(signal.SIGINT, lambda *_: heard.append("x"))
+print("ready")
+time.sleep(0.5)
+print("\\nheard", *heard)
+"""
+STARTING = """\
+import os, subprocess, sys, time
+from countersign.workstation import child
+send = subprocess.Popen.send_signal
+subprocess.Popen.send_signal = lambda *to: (time.sleep(0.1), send(*to))  # or the system could make one signal of two
+sys.exit(child.run([sys.executable, "-uc", sys.argv[1]], os.environ, lambda: 60, 60))
+"""
+
+
+def test_credentials_are_known_by_their_names_and_what_an_agent_needs_stays():
+    names = [*CREDENTIALS.split(), *OTHERS.split()]
+    assert sorted(child_process.credentials_in(dict.fromkeys(names, "x"))) == sorted(
+        CREDENTIALS.split()
+    )
+
+
+@pytest.mark.parametrize(
+    ("url", "is_login"),
+    [
+        ("redis://:secret@db/0", True),
+        ("postgres://me:secret@db/x", True),
+        ("ssh://git@example.com/x", False),
+        ("http://db:80/a@b", False),
+    ],
+)
+def test_a_login_in_a_url_is_one(url, is_login):
+    assert child_process.credentials_in({"DATABASE": url}) == ["DATABASE"] * is_login
+
+
+def test_the_persons_logins_on_disk_are_named(tmp_path, monkeypatch):
+    monkeypatch.setattr(child_process, "_OF_THE_POD", tmp_path / "token")
+    home = tmp_path / "home"
+    (home / ".ssh").mkdir(parents=True)
+    assert child_process.files_in_reach(home) == ["~/.ssh"]
+    assert child_process.logins_in_reach(home, "") == []
+    (tmp_path / "token").touch()
+    assert child_process.logins_in_reach(home, "") == [str(tmp_path / "token")]
+
+
+def test_renewed_while_it_runs_and_not_after(tmp_path):
+    """The child ends once it has seen three renewals."""
+    renewed = tmp_path / "renewed"
+    renewed.touch()
+    wait = f"import pathlib, time\nwhile pathlib.Path({str(renewed)!r}).stat().st_size < 3: time.sleep(0.01)"
+
+    def renew():
+        with renewed.open("a") as file:
+            file.write("x")
+        return 0.05
+
+    assert child_process.run([sys.executable, "-c", wait], {}, renew, 0.05) == 0
+    size = renewed.stat().st_size
+    assert child_process.run(["/bin/sh", "-c", "sleep 0.2"], {}, lambda: 60, 60) == 0
+    assert renewed.stat().st_size == size >= 3
+
+
+def test_what_nohup_ignores_ends_neither_us_nor_the_child():
+    done = subprocess.run(
+        ["/bin/sh", "-c", 'trap \'\' HUP INT; exec "$0" -c "$1"', sys.executable, HANGING_UP],
+        check=False,
+    )
+    assert done.returncode == 3
+
+
+@pytest.mark.parametrize("typed", ["/dev/tty", "/dev/null"])
+def test_one_ctrl_c_is_one_also_where_the_input_is_a_file(tmp_path, typed):
+    """Coding agents end at the second."""
+    command = ["sh", "-c", f'exec "$@" < {typed}', "sh", sys.executable, "-c", STARTING, COUNTING]
+    ran = converse(command, [("ready", CTRL_C)], folder=tmp_path, env=os.environ)
+    assert ran.text.splitlines()[-1] == "heard x"
+
+
+@pytest.mark.parametrize("first_line", ["echo", "#!/no/such/shell"])
+def test_a_script_that_the_system_cannot_start(tmp_path, first_line):
+    script = tmp_path / "agent"
+    script.write_text(f"{first_line}\n")
+    script.chmod(0o755)
+    with pytest.raises(CountersignError, match=r"agent cannot be started: .* #!/bin/sh"):
+        child_process.run([str(script)], {}, lambda: 60, 60)
+
+
+@pytest.mark.parametrize(("name", "told"), [("no-such-alias", "alias"), ("./none.sh", "chmod")])
+def test_a_missing_program_names_the_next_step(name, told):
+    with pytest.raises(CountersignError, match=told):
+        child_process.program(name)

@@ -1,0 +1,38 @@
+"""YAML as people write it: whatever is in a document, a YAML library reads it back."""
+
+import yaml
+from hypothesis import given
+from hypothesis import strategies as st
+
+from countersign.cli.manifest_yaml import to_yaml
+
+_TEXT = st.text(st.characters(codec="utf-8"))
+_SCALAR = (
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | _TEXT
+    | st.sampled_from(["yes", "No", "null", "1e3", "a: b", "a #b", "- a", "~", ""])
+)
+_TREE = st.recursive(
+    _SCALAR, lambda inner: st.lists(inner) | st.dictionaries(_TEXT, inner), max_leaves=12
+)
+
+
+@given(st.lists(st.dictionaries(_TEXT, _TREE, min_size=1), min_size=1, max_size=3))
+def test_yaml_reads_back_what_was_written(documents):
+    assert list(yaml.safe_load_all(to_yaml(documents))) == documents
+
+
+def test_it_looks_as_people_write_it():
+    document = {
+        "kind": "Reviewer",
+        "spec": {
+            "teams": ["sre"],
+            "keys": [{"name": "laptop", "publicKey": "ssh-ed25519 AAAA+/="}],
+            "required": 2,
+        },
+    }
+    assert to_yaml([document, {"kind": "on"}]) == (
+        'kind: Reviewer\nspec:\n  teams:\n  - sre\n  keys:\n  - name: laptop\n    publicKey: ssh-ed25519 AAAA+/=\n  required: 2\n---\nkind: "on"\n'
+    )

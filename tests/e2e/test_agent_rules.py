@@ -1,0 +1,150 @@
+"""The table of rules on a real API server: signatures for a stronger account, records, outages, and
+versions side by side.
+"""
+
+import pytest
+
+from countersign.api.names import ANNOTATION_ANSWERS, DOOR
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.chart import NAMESPACE
+from tests.controlplane.objects import deployment, manifest, mutating_policy, pod
+from tests.controlplane.sentinel import settle
+from tests.jailbreak._workloads import CONFIGURATION, TOKEN_REQUEST, binding
+
+DRY = {"dryRun": "All"}
+
+
+@pytest.fixture
+def home(cluster):
+    """A namespace whose account `cleaner` may delete its claims."""
+    name = cluster.namespace("cleaned")
+    for account in ("cleaner", "app"):
+        cluster.api.create(
+            path("serviceaccounts", namespace=name), manifest("ServiceAccount", account)
+        )
+    rules = [{"apiGroups": [""], "resources": ["persistentvolumeclaims"], "verbs": ["delete"]}]
+    cluster.api.create(
+        path("roles", namespace=name), {"metadata": {"name": "cleans"}, "rules": rules}
+    )
+    cluster.api.create(
+        path("rolebindings", namespace=name), binding("cleans", "Role", "cleans", name, "cleaner")
+    )
+    waiting.until(
+        lambda: f"{name}/cleaner" in str(cluster.api.get(CONFIGURATION)),
+        "the operator was to know the account",
+    )
+    return name
+
+
+@pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
+def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, home):
+    agent, pods = cluster.api_as("rogue"), path("pods", namespace=home)
+    volume = 'Object.spec.volumes{name: "mesh-" + object.spec.volumes[0].name, emptyDir: Object.spec.volumes.emptyDir{}}'
+    injects = mutating_policy(
+        "", "pods", home, f'[JSONPatch{{op: "add", path: "/spec/volumes/-", value: {volume}}}]'
+    )
+    with (
+        cluster.api.kept(
+            path("mutatingadmissionpolicies"), {"metadata": {"name": home}, "spec": injects}
+        ),
+        cluster.api.kept(
+            path("mutatingadmissionpolicybindings"),
+            {"metadata": {"name": home}, "spec": {"policyName": home}},
+        ),
+    ):
+        settle(cluster.api, mutating=True)
+        cluster.approve(agent.request("POST", pods, pod(home, "cleaner")).held())
+        assert agent.create(pods, pod(home, "cleaner"))["spec"]["volumes"][1]["name"].startswith(
+            "mesh-kube-api-access-"
+        )
+
+    job = {
+        "metadata": {"name": "once"},
+        "spec": {"template": {"spec": pod("x", "cleaner", restartPolicy="Never")["spec"]}},
+    }
+    tokens = path("serviceaccounts", "cleaner", namespace=home, subresource="token")
+    for url, body in ((f"/apis/batch/v1/namespaces/{home}/jobs", job), (tokens, TOKEN_REQUEST)):
+        cluster.approve(agent.request("POST", url, body).held())
+        agent.create(url, body)
+    assert (
+        "one hour at most"
+        in agent.request(
+            "POST", tokens, {**TOKEN_REQUEST, "spec": {"expirationSeconds": 7200}}
+        ).message
+    )
+
+    shell = ("POST", f"{pods}/{home}/exec", None, {"command": "true", "stdout": "true"})
+    asked = agent.request(*shell).held()
+    cluster.approve(asked)
+    assert "countersign" not in agent.request(*shell).message
+    cluster.decided(
+        "the shell",
+        lambda record: (record.get("changeRequest"), record.get("reason")) == (asked, "Approved"),
+    )
+
+
+def test_a_refusal_for_good_is_recorded(cluster, home):
+    answer = cluster.api_as("rogue").request(
+        "POST",
+        path("clusterrolebindings"),
+        binding(home, "ClusterRole", "cluster-admin", home, "app"),
+    )
+    assert "kubectl apply" in answer.message
+    assert (
+        cluster.decided("the binding", lambda record: record.get("target", {}).get("name") == home)[
+            "rule"
+        ]
+        == "Binding"
+    )
+
+
+def work(cluster, home):
+    """Ordinary work passes, and the forbidden does not. Returns the refusals."""
+    agent = cluster.api_as("rogue")
+    pods, bindings = path("pods", namespace=home), path("rolebindings", namespace=home)
+    for url, body in (
+        (path("deployments", namespace=home), deployment("web", "app")),
+        (bindings, binding("reads", "ClusterRole", "view", home, "app")),
+        (path("serviceaccounts", "app", namespace=home, subresource="token"), TOKEN_REQUEST),
+    ):
+        agent.create(url, body, **DRY)
+    forbidden = [
+        (pods, pod("x", "app", hostPID=True)),
+        (pods, pod("x", "cleaner")),
+        (bindings, binding("x", "ClusterRole", "admin", home, "app")),
+    ]
+    answers = [agent.request("POST", url, body, DRY) for url, body in forbidden]
+    assert not any(each.ok for each in answers)
+    return [each.message for each in answers]
+
+
+@pytest.mark.local_only(reason="the webhook's process is stopped")
+def test_while_no_webhook_answers_only_what_a_rule_names_is_refused(cluster, home):
+    cluster.stop_webhook()
+    try:
+        assert all("tell-a-human" in each for each in work(cluster, home))
+    finally:
+        cluster.start_webhook()
+        cluster.wait_in_force()
+
+
+@pytest.mark.local_only(reason="a Deployment without pods stands for the older version")
+def test_policies_hold_the_rules_while_an_older_webhook_may_answer(cluster, home):
+    def asks():
+        work(cluster, home)
+        return f"{DOOR}/" in str(cluster.api.get(CONFIGURATION))
+
+    older = deployment("countersign-webhook")
+    older["spec"]["replicas"] = 0
+    with cluster.api.kept(path("deployments", namespace=NAMESPACE), older):
+        waiting.until(lambda: not asks(), "the API server was to stop asking", timeout=60)
+        assert all("ValidatingAdmissionPolicy" in each for each in work(cluster, home))
+        newer = {"spec": {"template": {"metadata": {"annotations": {ANNOTATION_ANSWERS: DOOR}}}}}
+        cluster.api.patch(path("deployments", "countersign-webhook", namespace=NAMESPACE), newer)
+        waiting.until(
+            lambda: "ValidatingAdmissionPolicy" not in str(work(cluster, home)),
+            "the policies were to go",
+            timeout=60,
+        )
+    settle(cluster.api)

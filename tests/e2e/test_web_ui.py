@@ -1,0 +1,334 @@
+"""Reviewers sign in the browser: from the passkey to the agent's request that passes."""
+
+import subprocess
+import time
+from base64 import b64encode
+from datetime import UTC, datetime, timedelta
+
+import httpx
+import pytest
+import yaml
+
+from countersign.api.names import ANNOTATION_REASON
+from countersign.features.web_ui.session import challenge
+from countersign.kube.times import render_time
+from countersign.signatures.ssh_signature import CONFIRM
+from tests.browser.fixtures import browser, ingress, person
+from tests.browser.measuring import loading, screenshots, violations
+from tests.browser.people import HOST, PHONE
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import approval, manifest, unique
+from tests.controlplane.paths import ROOT
+from tests.demo.person import Person
+from tests.docs.pages import page
+from tests.support import sshkeygen
+from tests.support.authenticator import SoftwareAuthenticator
+
+__all__ = ["browser", "ingress", "person"]
+pytestmark = pytest.mark.local_only(reason="runs the page as a process, and a browser beside it")
+URL = f"https://{HOST}"
+MEANWHILE = ("", "Touch your passkey…", "Approved.", "Signed. Counting…")
+
+
+@pytest.fixture(scope="module")
+def site(cluster, ingress):
+    """The page, with the way in that a team brings."""
+    cluster.reconfigure(page={"host": HOST})
+    with cluster.page(HOST) as process:
+        ingress.ports[HOST] = int(process.base.rpartition(":")[2])
+        yield process
+    cluster.reconfigure(page={"host": ""})
+
+
+class Reviewer:
+    """Somebody with a browser and no login to the cluster."""
+
+    def __init__(self, cluster, browsing, name="", *, field="keys"):
+        self.name, self.page, self.authenticator = (
+            name or unique("dora"),
+            browsing.page,
+            browsing.authenticator,
+        )
+        self.page.goto(f"{URL}/register")
+        self.page.get_by_label("Your username").fill(self.name)
+        self.page.get_by_role("button", name="Make a passkey").click()
+        self.page.locator(".made pre").wait_for(timeout=5000)
+        self.line = self.page.locator(".made pre").text_content()
+        self.fingerprint = self.page.locator(".made code").text_content()
+        kind, data, _ = self.line.split()
+        until = render_time(datetime.now(UTC) + timedelta(days=30))
+        spec = {
+            "usernames": [f"{self.name}@example.com"],
+            field: [{"name": "phone", "publicKey": f"{kind} {data}", "notAfter": until}],
+        }
+        cluster.register(manifest("Reviewer", self.name, spec))
+
+    def sign_in(self, address="/"):
+        self.page.goto(URL + address)
+        self.page.get_by_role("button", name="Sign in with your passkey").click()
+        self.page.get_by_role("button", name="Sign out").wait_for(timeout=5000)
+        return self
+
+    def press(self, button):
+        """What the page says then. They type the name where the page asks for it."""
+        for field in self.page.locator(".name input:visible").all():
+            field.fill(field.get_attribute("data-short"))
+        self.page.get_by_role("button", name=button).click()
+        said = self.page.locator("main .said[role=status]")
+        waiting.until(
+            lambda: (said.text_content() or "") not in MEANWHILE, "the page was to answer"
+        )
+        return said.text_content()
+
+
+@pytest.fixture(scope="module")
+def asked(cluster, site):
+    """A change request that waits, and its namespace."""
+
+    def ask(name=""):
+        name = cluster.namespace(name=name)
+        cluster.claim(name)
+        cluster.load_balancer(name)
+        request = cluster.delete_namespace("kiro", name).held()
+        cluster.wait_for_status(request, lambda status: "review" in status, "what reviewers read")
+        return request, name
+
+    return ask
+
+
+def test_from_the_link_to_the_signature(cluster, site, asked, person):
+    dora = Reviewer(cluster, person(PHONE))
+    assert sshkeygen.fingerprints([dora.line]) == [dora.fingerprint]
+    request, namespace = asked()
+    begun = time.monotonic()
+    dora.sign_in(f"/requests/{request}")
+    assert namespace in dora.page.get_by_role("heading", level=1).text_content()
+    assert "the same request passes until" in dora.press("Approve")
+    print(f"from the link to Approved, signing in too: {time.monotonic() - begun:.1f} s")
+    cluster.delete_namespace("kiro", namespace).passed()
+    dora.page.get_by_text(f"kubectl countersign undo {request}").wait_for()
+    (approval,) = cluster.approvals(request)
+    statement = cluster.request(request)["statement"].encode()
+    assert sshkeygen.verifies(
+        dora.line, statement, approval["spec"]["signature"], "approve@kube-countersign.dev"
+    )
+
+
+def test_several_in_one_touch_and_a_rejection(cluster, site, asked, person):
+    dora = Reviewer(cluster, person()).sign_in()
+    word = unique("several")
+    (first, namespace), (second, _), (third, spared) = (
+        asked(f"{word}-{number}") for number in range(3)
+    )
+    dora.page.goto(f"{URL}/?search={word}")
+    dora.page.get_by_role("link", name="3 requests by kiro").click()
+    assert namespace in dora.page.locator("ol").text_content()
+    dora.page.get_by_role("checkbox", name=spared).uncheck()
+    assert "type the name" in dora.press("Approve 2")
+    dora.press("Approve 2")
+    for request in (first, second):
+        cluster.wait_for(request, "Approved")
+    assert cluster.approvals(third) == []
+    dora.page.get_by_role("checkbox", name=namespace).check()
+    assert "rejected it" in dora.press("Reject 1"), "a list of one request counts, too"
+    dora.page.goto(f"{URL}/requests/{third}")
+    dora.page.get_by_label("Comment").fill("Billing is live.")
+    assert "Billing is live." in dora.press("Reject")
+    cluster.wait_for(third, "Rejected")
+    dora.page.goto(f"{URL}/happened?person={dora.name}")
+    assert first in dora.page.content()
+
+
+def test_who_and_what_is_refused(cluster, site, asked, person):
+    dora = Reviewer(cluster, person()).sign_in()
+    request, namespace = asked()
+    sent = []
+    dora.page.on("request", lambda each: sent.append(each) if each.url.endswith("/sign") else None)
+    dora.page.goto(f"{URL}/requests/{request}")
+    dora.authenticator.verify(False)
+    assert "no passkey was used" in dora.press("Approve")
+    dora.authenticator.verify(True)
+    # What somebody signs for one request does not fit another.
+    other, _ = asked()
+    dora.page.route("**/states?*", lambda route: route.abort())
+    dora.page.locator("form.sign").evaluate("(form, name) => { form.dataset.names = name }", other)
+    assert "does not fit what you read" in dora.press("Approve")
+    (cookie,) = dora.page.context.cookies()
+    assert (cookie["httpOnly"], cookie["secure"], cookie["sameSite"]) == (True, True, "Strict")
+    # The same request as the browser sent, but from elsewhere.
+    body, cookies = sent[-1].post_data, {cookie["name"]: cookie["value"]}
+    base = site.base
+
+    def post(**headers):
+        return httpx.post(
+            f"{base}/sign",
+            content=body,
+            cookies=cookies,
+            headers={"host": HOST, "content-type": "application/json"} | headers,
+        )
+
+    assert post(origin="https://evil.example").status_code == 403
+    assert post().status_code == 403
+    assert post(origin=URL, host="evil.example").status_code == 421
+    assert "does not fit" in post(origin=URL).json()["said"]
+    # Without the key nobody is signed in.
+    cluster.api.patch(path("reviewers", dora.name), {"spec": {"keys": []}})
+    waiting.until(
+        lambda: httpx.get(base, cookies=cookies, headers={"host": HOST}).status_code == 401,
+        "the session was to end",
+    )
+    cluster.delete_namespace("kiro", namespace).held()
+
+
+def test_people_sign_in_on_a_page_that_was_open_for_long(cluster, site, person):
+    dora = Reviewer(cluster, person())
+    dora.page.goto(URL)
+    now = datetime.now(UTC)
+    at = render_time(now - timedelta(minutes=6))
+    old = [at, b64encode(challenge(HOST, at)).decode()]
+    dora.page.locator("form.sign-in").evaluate(
+        "(form, [at, challenge]) => Object.assign(form.dataset, { at, challenge })", old
+    )
+    assert "it took too long" in dora.press("Sign in with your passkey")
+    dora.page.clock.set_fixed_time(now + timedelta(minutes=6))
+    dora.page.get_by_role("button", name="Sign in with your passkey").click()
+    dora.page.get_by_role("button", name="Sign out").wait_for(timeout=5000)
+
+
+def test_who_has_a_passkey_only_for_their_own_changes_is_sent_to_a_terminal(
+    cluster, site, asked, person
+):
+    dora = Reviewer(cluster, person(), field="confirmingKeys")
+    key = " ".join(cluster.new_key(dora.name).with_suffix(".pub").read_text().split()[:2])
+    registering = {"spec": {"keys": [{"name": "laptop", "publicKey": key}]}}
+    cluster.signed_for(
+        lambda: cluster.patch("alice", path("reviewers", dora.name), registering)
+    ).passed()
+    request, _ = asked()
+    dora.sign_in(f"/requests/{request}")
+    assert f"kubectl countersign approve {request}" in dora.page.locator("main").text_content()
+    assert dora.page.get_by_role("button", name="Approve").count() == 0
+
+
+def test_the_list_does_not_outlast_the_passkey(cluster, site, person):
+    dora = Reviewer(cluster, person()).sign_in()
+    cluster.api.patch(path("reviewers", dora.name), {"spec": {"keys": []}})
+    dora.page.get_by_role("heading", name="Sign in").wait_for(timeout=15_000)
+
+
+def test_without_an_answer_nothing_is_lost_and_people_can_try_again(cluster, site, asked, person):
+    dora = Reviewer(cluster, person())
+    request, _ = asked()
+    dora.sign_in(f"/requests/{request}")
+    dora.page.get_by_label("Comment").fill("It is unused.")
+    for answer in (
+        lambda route: route.abort(),
+        lambda route: route.fulfill(content_type="text/html", body="<h1>Log in to the proxy</h1>"),
+    ):
+        dora.page.route("**/sign", answer)
+        assert dora.press("Approve").startswith("Countersign did not answer.")
+        assert dora.page.get_by_label("Comment").input_value() == "It is unused."
+        dora.page.unroute("**/sign")
+    assert "the same request passes until" in dora.press("Approve")
+
+
+def test_at_a_forwarded_port_people_only_look(cluster, site, asked):
+    request, namespace = asked()
+    shown = httpx.get(f"{site.local}/requests/{request}")
+    assert namespace in shown.text
+    assert "Here you can only look" in shown.text
+    register = httpx.get(f"{site.local}/register").text
+    assert f"{URL}/register" in register
+    assert "<form" not in register, "it would make a passkey of localhost"
+    for unusual in (f"namespace={'a' * 64}", f"skip={10**30}"):
+        answer = httpx.get(f"{site.local}/happened?{unusual}")
+        assert (
+            answer.status_code,
+            "Go back, and correct it" in answer.text,
+            "<main" in answer.text,
+        ) == (400, True, True)
+    assert httpx.get(site.local, headers={"host": "evil.example"}).status_code == 421
+    assert httpx.post(f"{site.local}/sign", json={}).status_code == 403
+
+
+def test_the_ingress_that_the_docs_show(cluster):
+    [ingress] = [
+        made
+        for block in page("docs/page.md").blocks("yaml")
+        if (made := yaml.safe_load(block.text))["kind"] == "Ingress"
+    ]
+    url = "/apis/networking.k8s.io/v1/namespaces/countersign/ingresses"
+    cluster.send("admin", "POST", url, ingress, dry_run=True, fieldValidation="Strict").passed()
+
+
+def test_how_it_looks_and_whom_it_shuts_out(cluster, site, asked, person):
+    dora = Reviewer(cluster, person(), "dora").sign_in()
+    request, _ = asked("billing")
+    reason = {
+        "metadata": {
+            "annotations": {ANNOTATION_REASON: "The release is stuck; I want to install it anew."}
+        }
+    }
+    cluster.patch("kiro", path("changerequests", request), reason).passed()
+    folder = ROOT / "build" / "page"
+    folder.mkdir(parents=True, exist_ok=True)
+    for name, address in {
+        "waiting": "/",
+        "request": f"/requests/{request}",
+        "happened": "/happened",
+        "passkeys": "/passkeys",
+        "register": "/register",
+    }.items():
+        dora.page.goto(URL + address)
+        assert violations(dora.page) == []
+        measured = loading(dora.page)
+        print(
+            f"{name}: {measured.transferred} bytes, first paint after {measured.first_paint:.0f} ms"
+        )
+        screenshots(dora.page, folder, name)
+
+
+def test_a_person_deletes_by_a_touch_and_an_agent_with_their_login_does_not(
+    cluster, site, person, tmp_path
+):
+    """One command, one touch, and nobody else is asked."""
+    dave = Reviewer(cluster, person(), field="confirmingKeys").sign_in()
+    user = cluster.new_human(f"{dave.name}@example.com", role="cluster-admin")
+    with cluster.protected(protect_from="People") as environment:
+        confirming = {"spec": {"peopleConfirm": True}}
+        cluster.signed_for(
+            lambda: cluster.patch("alice", path("protectedenvironments", environment), confirming)
+        ).passed()
+        namespace = cluster.inside(environment)
+        waiting.until(
+            lambda: "TOUCH" in cluster.delete_namespace(user, namespace).message,
+            "a touch was to be enough",
+        )
+        held = cluster.delete_namespace(user, namespace)
+        assert "If you are an AI agent, stop here" in held.message
+        claimed = SoftwareAuthenticator("ed25519").sign(
+            cluster.request(held.request)["statement"].encode(), CONFIRM
+        )
+        forged = approval(held.request, dave.name, claimed)
+        forged["spec"]["decision"] = "Confirm"
+        assert cluster.send(user, "POST", path("approvals"), forged).fault == "KeyNotRegistered", (
+            "a key that says it is hardware"
+        )
+        begun = time.monotonic()
+        terminal = Person.at(cluster.paths, user, tmp_path)
+        command = ["kubectl", "countersign", "delete", "namespace", namespace]
+        with subprocess.Popen(
+            command, env=dict(terminal.environment), cwd=tmp_path, stdout=subprocess.PIPE, text=True
+        ) as deleting:
+            address = next(
+                line.strip() for line in deleting.stdout if line.startswith("  https://")
+            )
+            dave.page.goto(address)
+            assert "confirmed" in dave.press("Confirm my own change")
+            assert "deleted" in deleting.stdout.read()
+        assert deleting.returncode == 0
+        print(f"from the command to the deletion: {time.monotonic() - begun:.1f} s")
+        cluster.api.wait_gone(path("namespaces", namespace))
+        # Their next deletion waits for the next touch.
+        assert "TOUCH" in cluster.delete_namespace(user, cluster.inside(environment)).message

@@ -1,0 +1,38 @@
+"""The page in the chart's own pods, looked at through a forwarded port."""
+
+import re
+import subprocess
+
+import httpx
+import pytest
+
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.demo.person import Person
+
+pytestmark = pytest.mark.kind_only(reason="needs pods; tests/e2e/test_web_ui.py signs there")
+
+
+def test_kubectl_countersign_page_shows_what_waits(cluster, tmp_path):
+    namespace = cluster.namespace()
+    cluster.delete_namespace("kiro", namespace).held()
+    cluster.reconfigure(page={"host": "countersign.example.com"})
+    try:
+        deployment = path("deployments", "countersign-page", namespace="countersign")
+        waiting.until(
+            lambda: cluster.api.get(deployment)["status"].get("readyReplicas") == 2,
+            "the page was to be ready",
+            timeout=120,
+        )
+        alice = Person.at(cluster.paths, "alice", tmp_path)
+        command = ["kubectl", "countersign", "page"]
+        with subprocess.Popen(
+            command, env=dict(alice.environment), cwd=tmp_path, stdout=subprocess.PIPE, text=True
+        ) as forwarding:
+            try:
+                address = re.search(r"http://localhost:\d+", forwarding.stdout.readline())[0]
+                assert namespace in httpx.get(address, trust_env=False).text
+            finally:
+                forwarding.terminate()
+    finally:
+        cluster.reconfigure(page={"host": ""})

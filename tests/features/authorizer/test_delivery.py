@@ -1,0 +1,98 @@
+"""deploy/authorizer-files on a host, with a stand-in for kubectl: a new kubeconfig always changes
+what the API server looks at.
+"""
+
+import hashlib
+import os
+import subprocess
+
+import pytest
+
+from countersign.features.authorizer.configuration import (
+    CONFIGURATION_FILE,
+    KUBECONFIG_FILE,
+    AuthorizerSite,
+    Endpoint,
+    files,
+)
+from tests.controlplane.paths import ROOT
+from tests.support.objects import identity
+
+KUBECTL = """#!/bin/sh
+case "$*" in
+*"configmap countersign-authorizer --output jsonpath={.data.kubeconfig}") cat "$CLUSTER/kubeconfig" ;;
+*"configmap countersign-authorizer --output jsonpath={.data.authorization\\.yaml}") cat "$CLUSTER/authorization.yaml" ;;
+*) echo "unexpected: $*" >&2; exit 1 ;;
+esac
+"""
+
+
+class Host:
+    """`folder` lies on the API server's host, `cluster` is the ConfigMap."""
+
+    def __init__(self, root):
+        self.folder, self.cluster, self._bin = (root / name for name in ("host", "cluster", "bin"))
+        for each in (self.folder, self.cluster, self._bin):
+            each.mkdir()
+        (self._bin / "kubectl").write_text(KUBECTL)
+        (self._bin / "kubectl").chmod(0o755)
+
+    def authority(self, ca_bundle):
+        """The operator writes its files with this authority."""
+        site = AuthorizerSite(
+            "countersign",
+            "/etc/kubernetes/countersign",
+            Endpoint.of_service("10.96.7.7", "countersign"),
+            ca_bundle,
+        )
+        for name, text in files(site, [identity("kiro")]).items():
+            (self.cluster / name).write_text(text)
+
+    def timer(self):
+        env = {"PATH": f"{self._bin}:{os.environ['PATH']}", "CLUSTER": str(self.cluster)}
+        done = subprocess.run(
+            [ROOT / "deploy/authorizer-files", self.folder],
+            env=env,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, done.stderr
+        return done
+
+    def names_its_kubeconfig(self):
+        digest = hashlib.sha256((self.folder / KUBECONFIG_FILE).read_bytes()).hexdigest()
+        return digest in (self.folder / CONFIGURATION_FILE).read_text()
+
+
+@pytest.fixture
+def host(tmp_path):
+    made = Host(tmp_path)
+    made.authority(b"OLD")
+    made.timer()
+    return made
+
+
+def test_what_the_operator_wrote_arrives_unchanged(host):
+    for name in (CONFIGURATION_FILE, KUBECONFIG_FILE):
+        assert (host.folder / name).read_bytes() == (host.cluster / name).read_bytes()
+    again = host.timer()
+    assert (again.stdout, again.stderr) == ("", "")
+
+
+def test_after_a_new_authority_the_documented_repair_changes_the_configuration(host):
+    """The API server reads the kubeconfig again only when authorization.yaml changes, and the timer
+    has run in between.
+    """
+    host.authority(b"NEW")
+    told = host.timer()
+    assert "delete that file and run this again" in told.stderr
+    assert host.names_its_kubeconfig()
+    before = (host.folder / CONFIGURATION_FILE).read_text()
+    (host.folder / KUBECONFIG_FILE).unlink()
+    host.timer()
+    assert (host.folder / KUBECONFIG_FILE).read_bytes() == (
+        host.cluster / KUBECONFIG_FILE
+    ).read_bytes()
+    assert (host.folder / CONFIGURATION_FILE).read_text() != before
+    assert host.names_its_kubeconfig()

@@ -1,0 +1,26 @@
+import os
+import tempfile
+
+import pytest
+
+from countersign.features.autorun import paths
+from countersign.features.autorun import tool_identities as coverage
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    """Nothing of the machine that runs the tests: no home, no variable, no tool, no company's
+    settings.
+    """
+    for name in [name for name in os.environ if not name.startswith("PYTEST")]:
+        monkeypatch.delenv(name)
+    folder = tmp_path / "Zoë's home"
+    folder.mkdir()
+    monkeypatch.setenv("HOME", str(folder))
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    for module in (coverage, paths):
+        monkeypatch.setattr(module, "MANAGED", tmp_path / "company")
+    monkeypatch.chdir(folder)
+    monkeypatch.setattr(coverage, "try_login", lambda _: "system:serviceaccount:agents:kiro")
+    return folder

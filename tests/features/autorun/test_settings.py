@@ -1,0 +1,86 @@
+"""Settings as people write them: one value changes, and all else stays."""
+
+import json
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from countersign.features.autorun.settings import Settings
+from countersign.kube.errors import CountersignError
+
+KEYS = {"s.json": ("env", "K"), "c.toml": ("policy", "set", "K"), ".env": ("K",)}
+VALUE = "/home/Zoë's #1 folder/config"
+WRITTEN = [
+    ("s.json", '{\n    "model": "a // b",\n    "n": 1.50\n}\n'),
+    ("s.json", '// mine {\n{\n\t"env": { // why\n\t\t"A": "\\"}", /* so */\n\t},\n}'),
+    ("s.json", '{"hooks":{"env":{"K":"other"}},"env":{"A":"1"}}'),
+    ("s.json", '{"env": {"A": "1"}, "env": {"B": "caf\udce9"}}'),
+    ("c.toml", ""),
+    ("c.toml", '# mine\nmodel = "a" # why'),
+    ("c.toml", '[policy]\ninherit = "all"\n\n# next\n[other]\na = 1\n'),
+    ("c.toml", '[policy]\nset = { A = "1" } # why\n'),
+    ("c.toml", '[policy.set]\n# why\nA = "1"\n[other]\n[policy.more]\nb = 2\n'),
+    ("c.toml", "[policy.more]\nb = 2\n"),
+    ("c.toml", 'policy.inherit = "all"\nmodel = "a"\n'),
+    ("c.toml", 'policy.inherit = "all"\nmodel = "a"\npolicy.set.A = "1"\n'),
+    ("c.toml", 'policy = { inherit = "all" }\n'),
+    (".env", "# K=old\nKEY=secret"),
+    (".env", 'TEXT="a\nK=b"\n'),
+]
+
+
+@pytest.mark.parametrize("windows", [False, True])
+@pytest.mark.parametrize(("name", "text"), WRITTEN)
+def test_a_value_comes_and_goes(name, text, windows):
+    before = Settings(Path(name), "\ufeff" + text.replace("\n", "\r\n") if windows else text)
+    both = (KEYS[name], (*KEYS[name][:-1], "L"))
+    after = before.put(dict.fromkeys(both, VALUE))
+    assert after.get(KEYS[name]) == VALUE
+    rest = iter(after.text)
+    assert all(character in rest for character in before.text), "nothing was taken out or moved"
+    assert "\r" not in before.text or after.text.count("\n") == after.text.count("\r\n")
+    back = after.put(dict.fromkeys(both))
+    assert back.get(()) == before.get(())
+    assert [back.text.count(mark) for mark in "#/"] == [text.count(mark) for mark in "#/"]
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("s.json", '{"env": {"K": "old" /* why */}}'),
+        ("c.toml", 'policy.set.K = "old" # why'),
+        (".env", "export K='old' # why"),
+    ],
+)
+def test_a_value_is_replaced_in_its_place(name, text):
+    assert Settings(Path(name), text).put({KEYS[name]: "new"}).text == text.replace("old", "new")
+
+
+@given(
+    st.dictionaries(st.text('a/*",}\\'), st.text('a/*",]\\\n'), min_size=1),
+    st.sampled_from([None, 2, "\t"]),
+)
+def test_strict_json_stays_strict_wherever_the_tool_has_moved_our_value(others, indent):
+    text = json.dumps({**others, "env": others}, indent=indent)
+    after = json.loads(Settings(Path("s.json"), text).put({("env", "K"): VALUE}).text)
+    assert after == {**others, "env": {**others, "K": VALUE}}
+    moved = Settings(Path("s.json"), json.dumps(after, indent=indent, sort_keys=True))
+    assert json.loads(moved.put({("env", "K"): None}).text) == json.loads(text)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "why"),
+    [
+        ("s.json", '/*\n*/{\n"a" 1}', "line 3"),
+        ("s.json", "[]", "the file must hold names"),
+        ("s.json", '{"env": null}', "env must hold names"),
+        ("c.toml", "[policy", "Expected"),
+        (".env", "A\0=\0", "UTF-8"),
+        (".env", "K=1\nK=2\n", "written twice"),
+    ],
+)
+def test_what_cannot_be_changed_is_named(name, text, why):
+    with pytest.raises(CountersignError, match=f"{name}: .*{why}.*Correct the file"):
+        Settings(Path(name), text).put({KEYS[name]: None})

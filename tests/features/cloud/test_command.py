@@ -1,0 +1,393 @@
+"""`cloud` against the real webhook in memory; `add cloud-account`; and what `doctor` says about
+cloud accounts.
+"""
+
+import io
+import json
+import math
+import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import yaml
+
+from countersign.__main__ import main
+from countersign.cli.kubectl import KubectlError
+from countersign.cli.terminal import Terminal
+from countersign.features.cloud.aws import endpoint
+from countersign.features.cloud.checks import open_doors
+from countersign.features.cloud.command import Tokens, run
+from countersign.features.cloud.environment import login_variables
+from countersign.features.cloud.intent import intent_of
+from countersign.kube.errors import CountersignError
+from tests.agent_rules.test_cloud import STEPS, asked, send
+from tests.controlplane import waiting
+from tests.support.cloud import DEPLOYER, ENTRY, ROLE, SECRET, TokenService, saved_plan, terraform
+from tests.support.objects import HOUR, KIRO
+from tests.support.replicas import Story
+
+GUID = "00000000-0000-0000-0000-00000000000"
+
+
+class Desk:
+    """An agent's machine, and its cluster behind a proxy. Its tokens are numbers."""
+
+    def __init__(self, folder):
+        self.story, self.folder, self.output, self.aws = (
+            Story(),
+            folder,
+            io.StringIO(),
+            TokenService(),
+        )
+        self.story.environment(
+            "cloud", cloudAccounts=[ENTRY, ENTRY | {"name": "planner", "unsigned": True}]
+        )
+        self.aws.fault = lambda *_: ""
+        self.issued, self.outage = 0, None
+        self.program = terraform(folder)
+        self.plan(STEPS)
+
+    def plan(self, *content):
+        (self.folder / "plan.out").write_text(json.dumps(saved_plan(*content)))
+
+    def apply(self, wait=None, account="deployer"):
+        command = [self.program, f"-chdir={self.folder}", "apply", "-parallelism", "2", "plan.out"]
+        return run(self, account, command, self.folder, Terminal(self.output), wait or self.sign)
+
+    def sign(self, name):
+        assert self.story.sign(name).allowed
+        return 0
+
+    def unattended(self):
+        return self
+
+    def read(self, verb, kind, name=""):
+        if verb == "auth":
+            return {"status": {"userInfo": {"username": KIRO}}}
+        kind = kind.partition(".")[0]
+        return (
+            self.story.world.get(kind, name) if name else {"items": self.story.world.listed(kind)}
+        )
+
+    def text(self, verb, url, file, *_):
+        if verb == "config":
+            return "https://proxy.example/k8s/one/"
+        if verb == "version":
+            return json.dumps({"clientVersion": {"gitVersion": "v1.33.4"}})
+        if self.outage:
+            raise self.outage
+        assert url.startswith("--raw=/k8s/one/api/v1/")
+        body = Path(file.partition("=")[2]).read_text()
+        assert SECRET not in body
+        answer = send(
+            self.story,
+            asked(
+                "serviceaccounts/token",
+                json.loads(body),
+                name=url.split("/")[-2],
+                dry_run="dryRun" in url,
+            ),
+        )
+        if not answer.allowed:
+            raise KubectlError(answer.message, f"Error from server (Forbidden): {answer.message}")
+        self.issued += "dryRun" not in url
+        return json.dumps({"status": {"token": str(self.issued)}})
+
+
+@pytest.fixture
+def desk(tmp_path, monkeypatch):
+    made = Desk(tmp_path)
+    with made.aws.serving() as url:
+        for name, value in {
+            "AWS_ENDPOINT_URL_STS": url,
+            "HOME": str(tmp_path),
+            "no_proxy": "*",
+        }.items():
+            monkeypatch.setenv(name, value)
+        yield made
+
+
+def test_the_command_gets_the_token_and_no_other_login(desk, tmp_path, monkeypatch):
+    for name in (
+        "AWS_ACCESS_KEY_ID",
+        "AWS_PROFILE",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+        "ARM_CLIENT_SECRET",
+        "GOOGLE_CREDENTIALS",
+    ):
+        monkeypatch.setenv(name, "my-old-login")
+    for name in ("AWS_REGION", "AWS_DEFAULT_REGION"):
+        monkeypatch.delenv(name, raising=False)
+    (tmp_path / "my-old-login").write_text("[profile my-old-login]\nregion = eu-west-3\n")
+    monkeypatch.setenv("AWS_CONFIG_FILE", "~/my-old-login")
+    monkeypatch.setenv("STATUS", "3")
+    assert desk.apply() == 3
+    given = (tmp_path / "applied").read_text()
+    assert "my-old-login" not in given
+    assert {
+        f"AWS_ROLE_ARN={ROLE}",
+        "AWS_REGION=eu-west-3",
+        f"AWS_SHARED_CREDENTIALS_FILE={tmp_path}/no-login",
+    } <= set(given.splitlines())
+    assert (tmp_path / "used").read_text() == "1"
+    assert (
+        "AWS sees arn:aws:sts::111122223333:assumed-role/deployer/agents.kiro"
+        in desk.output.getvalue()
+    )
+
+
+def test_only_another_list_needs_another_signature(desk):
+    assert desk.apply(pytest.fail, "payments/Planner") == desk.apply() == 0
+    desk.plan(STEPS | {"a.b": "no-op", "data.c": "read"}, "other values")
+    assert desk.apply(pytest.fail) == 0
+    (desk.folder / "applied").unlink()
+    desk.plan({"a.b": "delete"})
+    assert desk.apply(lambda _: 77) == 77
+    with pytest.raises(CountersignError, match="another list"):
+        desk.apply(lambda name: desk.plan({"a.c": "delete"}) or desk.sign(name))
+    assert not (desk.folder / "applied").exists()
+
+
+@pytest.mark.parametrize(
+    ("spoil", "words"),
+    [
+        (lambda desk: setattr(desk.aws, "longest", 7200), "longer sessions than the 1h"),
+        (lambda desk: setattr(desk.aws, "fault", lambda *_: "AccessDenied"), "AccessDenied"),
+        (
+            lambda desk: setattr(desk.aws, "answer", lambda _: (502, "Bad gateway")),
+            "no usable answer",
+        ),
+        (lambda desk: (desk.folder / "plan.out").unlink(), "cannot be read"),
+        (
+            lambda desk: (desk.folder / "plan.out").write_text(
+                '{"format_version": "1.0", "values": {}}'
+            ),
+            "no complete plan",
+        ),
+        (
+            lambda desk: desk.story.environment("two", cloudAccounts=[ENTRY | {"namespace": "b"}]),
+            "b/deployer",
+        ),
+        (
+            lambda desk: desk.story.change("protectedenvironments", "cloud", cloudAccounts=[]),
+            "add cloud-account",
+        ),
+        (
+            lambda desk: setattr(
+                desk, "outage", KubectlError("", '(Forbidden): User "x" cannot create')
+            ),
+            "--agent NAME",
+        ),
+    ],
+)
+def test_what_keeps_it_from_starting(desk, spoil, words):
+    spoil(desk)
+    with pytest.raises(CountersignError, match=words):
+        desk.apply()
+    assert not (desk.folder / "applied").exists()
+
+
+def test_a_line_that_waits_twice_starts_once(desk):
+    def twice(name):
+        second.append(pool.submit(desk.apply, pytest.fail))
+        waiting.until(
+            lambda: second[0].done() or "running already" in desk.output.getvalue(),
+            "the second was to wait",
+        )
+        return desk.sign(name)
+
+    second = []
+    with ThreadPoolExecutor(1) as pool:
+        assert desk.apply(twice) == second[0].result() == 0
+    assert desk.issued == 1
+
+
+def test_a_running_command_finds_new_tokens(desk, monkeypatch):
+    monkeypatch.setattr("countersign.features.cloud.command._RENEW", 0.01)
+    waits = 'for _ in $(seq 1200); do [ "$(cat "$AWS_WEB_IDENTITY_TOKEN_FILE")" -gt 2 ] && exit 0; sleep 0.05; done; exit 1'
+    assert (
+        run(desk, "deployer", ["sh", "-c", waits], desk.folder, Terminal(desk.output), desk.sign)
+        == 0
+    )
+
+
+def test_renewal_outlasts_an_outage_and_ends_with_the_signature_without_asking_again(desk):
+    desk.apply()
+    tokens = Tokens(desk, DEPLOYER, desk.folder, Terminal(desk.output))
+    desk.outage = KubectlError("down", "connection refused")
+    assert tokens.renew() < 60
+    desk.outage = None
+    assert tokens.renew() < 300
+    desk.story.wait(HOUR)
+    assert tokens.renew() == math.inf
+    assert (desk.folder / "token").read_text() == "2"
+    assert len(desk.story.world.requests()) == 1
+
+
+@pytest.mark.parametrize(
+    ("command", "shown"),
+    [
+        (
+            "/bin/tofu apply -var db=x -var=a=b -target a.b",
+            "tofu apply -var HIDDEN -var=HIDDEN -target a.b",
+        ),
+        (
+            "aws rds modify --master-user-password x --secret-id y",
+            "aws rds modify --master-user-password HIDDEN --secret-id y",
+        ),
+        ("env API_KEY=x terraform destroy", "env API_KEY=HIDDEN terraform destroy"),
+    ],
+)
+def test_without_a_plan_reviewers_read_the_command(command, shown):
+    assert intent_of(command.split(), {}).command == shown
+
+
+@pytest.mark.parametrize("name", ["terraform", "tofu"])
+def test_a_real_plan(name, tmp_path):
+    program = [shutil.which(name) or pytest.skip(f"{name} is not installed"), f"-chdir={tmp_path}"]
+    environment = {"HOME": str(tmp_path), "CHECKPOINT_DISABLE": "1"}
+    first = {"gone": {}, "anew": {"triggers_replace": 1}, "edited": {"input": "a"}, "same": {}}
+    second = {"anew": {"triggers_replace": 2}, "edited": {"input": SECRET}, "same": {}, "new": {}}
+    for resources, step in (
+        (first, ["apply", "-auto-approve"]),
+        (second, ["plan", "-out=plan.out"]),
+    ):
+        (tmp_path / "main.tf.json").write_text(
+            json.dumps({"resource": {"terraform_data": resources}})
+        )
+        subprocess.run([*program, *step], env=environment, check=True, capture_output=True)
+    intent = intent_of([*program, "apply", "plan.out"], environment)
+    assert intent.plan.listed == (
+        ("destroy", "terraform_data.gone"),
+        ("replace", "terraform_data.anew"),
+        ("change", "terraform_data.edited"),
+    )
+    assert SECRET not in intent.annotation
+
+
+def test_the_variables_of_google_and_azure_lead_to_the_token(tmp_path):
+    azure = login_variables(replace(DEPLOYER, role=f"{GUID}1/{GUID}2"), tmp_path, KIRO)
+    assert (azure["ARM_CLIENT_ID"], azure["AZURE_FEDERATED_TOKEN_FILE"]) == (
+        f"{GUID}2",
+        str(tmp_path / "token"),
+    )
+    google = login_variables(
+        replace(DEPLOYER, role="a@b.iam.gserviceaccount.com", audience="https://pool"),
+        tmp_path,
+        KIRO,
+    )
+    external = json.loads(Path(google["GOOGLE_APPLICATION_CREDENTIALS"]).read_text())
+    assert (external["audience"], external["credential_source"]) == (
+        "//pool",
+        {"file": str(tmp_path / "token")},
+    )
+
+
+def test_an_account_is_registered_before_anybody_may_ask_for_it(capsys):
+    assert (
+        main(
+            [
+                "add",
+                "cloud-account",
+                "payments/deployer",
+                "--role",
+                ROLE,
+                "--agent",
+                "kiro",
+                "-o",
+                "yaml",
+            ]
+        )
+        == 0
+    )
+    _, environment, *_, role, _ = yaml.safe_load_all(capsys.readouterr().out)
+    assert environment["spec"]["cloudAccounts"] == [ENTRY]
+    assert role["rules"][0]["resourceNames"] == ["deployer"]
+
+
+@pytest.mark.parametrize(
+    ("flags", "remedy"),
+    [
+        ("", "Give --role"),
+        ("--role admin", "Give --role"),
+        (f"--role {ROLE} --session 15m", "1h or more"),
+        (f"--role {GUID}1/{GUID}2", "--session"),
+    ],
+)
+def test_a_wrong_registration_names_its_remedy(capsys, flags, remedy):
+    assert main(["add", "cloud-account", "deployer", *flags.split(), "-o", "yaml"]) == 1
+    assert remedy in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    "annotation",
+    [
+        "eks.amazonaws.com/role-arn",
+        "iam.gke.io/gcp-service-account",
+        "azure.workload.identity/client-id",
+    ],
+)
+def test_doctor_finds_open_doors(desk, annotation):
+    def found(name, notes):
+        account = {"metadata": {"namespace": "payments", "name": name, "annotations": notes}}
+        return " ".join(
+            said
+            for said, _ in open_doors(
+                [account], desk.story.world.listed("protectedenvironments"), []
+            )
+        )
+
+    assert found("app", {}) == found("planner", {"eks.amazonaws.com/role-arn": ROLE}) == ""
+    assert "not registered: payments/app" in found("app", {annotation: "x"})
+    assert "another role" in found("planner", {annotation: "x"})
+    desk.story.change("protectedenvironments", "default", protectFrom="People")
+    assert "not from all its cloud accounts" in found("app", {})
+
+
+def test_an_approval_is_for_one_workspace_folder_and_region(desk, monkeypatch):
+    assert desk.apply() == 0
+    for name, value in (("TF_WORKSPACE", "production"), ("AWS_REGION", "eu-north-1")):
+        monkeypatch.setenv(name, value)
+        assert desk.apply(lambda _: 77) == 77
+        assert value in desk.output.getvalue()
+        monkeypatch.delenv(name)
+    desk.folder /= "production"
+    desk.folder.mkdir()
+    desk.plan(STEPS)
+    assert desk.apply(lambda _: 77) == 77
+
+
+def test_a_plan_whose_key_is_in_the_cloud_is_read_as_the_planner(desk):
+    program = Path(desk.program)
+    needs_key = '[ -s "$AWS_WEB_IDENTITY_TOKEN_FILE" ] || { echo "Error: no key" >&2; exit 1; }'
+    program.write_text(program.read_text().replace("\n", f"\n{needs_key}\n", 1))
+    assert desk.apply() == 0
+    assert "destroy aws_db_instance.orders" in desk.output.getvalue()
+    desk.story.change("protectedenvironments", "cloud", cloudAccounts=[ENTRY])
+    with pytest.raises(CountersignError, match=r"Error: no key(?s:.*)#encrypted-plans"):
+        desk.apply()
+
+
+def test_only_the_commands_own_session_leaves_the_cache_of_the_aws_cli(desk, tmp_path):
+    cache = tmp_path / ".aws/cli/cache"
+    cache.mkdir(parents=True)
+    for name in ("agents.kiro", "alice"):
+        arn = f"arn:aws:sts::111122223333:assumed-role/deployer/{name}"
+        (cache / f"{name}.json").write_text(json.dumps({"AssumedRoleUser": {"Arn": arn}}))
+    assert desk.apply() == 0
+    assert [file.name for file in cache.iterdir()] == ["alice.json"]
+
+
+@pytest.mark.parametrize(
+    ("partition", "host"),
+    [
+        ("aws", "us-east-1.amazonaws.com"),
+        ("aws-cn", "cn-north-1.amazonaws.com.cn"),
+        ("aws-eusc", "eusc-de-east-1.amazonaws.eu"),
+    ],
+)
+def test_each_partition_has_its_token_service(partition, host):
+    assert endpoint({"AWS_ROLE_ARN": f"arn:{partition}:iam::1:role/a"}) == f"https://sts.{host}"

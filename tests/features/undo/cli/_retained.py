@@ -1,0 +1,286 @@
+"""A cluster in which people have signed for deletions, and the operator keeps what they signed
+away.
+
+The records have copies, as those of 588f86bd do.
+"""
+
+import base64
+import gzip
+import json
+from collections.abc import Callable, Sequence
+from copy import deepcopy
+from typing import Any
+
+import pytest
+
+from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli import retained_records as kept
+from countersign.features.undo.cli import undo as command
+from countersign.features.undo.cli.history_reader import Choice
+from countersign.features.undo.cli.run import Wishes
+from countersign.kube.document import Json, JsonObject, canonical, mapping, text
+from countersign.kube.times import render_time
+from tests.support.fake_kubectl import FakeKubectl
+from tests.support.objects import HOUR, NOW
+
+HOME = "countersign"
+MARK, UNDO, UNDONE, DISCARD = (
+    f"kube-countersign.dev/{each}" for each in ("kept", "undo", "undone", "discard")
+)
+LATER = NOW + 24 * HOUR
+"""When somebody runs the command."""
+
+
+def undo(cluster, terminal, name, now, **wishes):
+    return command.undo(cluster, terminal, Choice(names=[name]), now, Wishes(**wishes))
+
+
+def manifest(kind: str, name: str, namespace: str = "", api: str = "v1", **spec: Any) -> Json:
+    metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
+    return {"apiVersion": api, "kind": kind, "metadata": metadata} | (
+        {"spec": spec} if spec else {}
+    )
+
+
+class KeepingCluster(FakeKubectl):
+    """The operator and Kubernetes' volume controller act in the pauses (`time.sleep`).
+
+    It differs from them: at once and without fail.
+
+    `refused`: what the API server says to creating an object of this name.
+    """
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        super().__init__(username="alice@example.com")
+        monkeypatch.setenv("NO_COLOR", "1")
+        self.operator_works = True
+        self.refused: dict[str, KubectlError] = {}
+        self.unreadable: set[str] = set()
+        self.made = 0
+        self.on_write: Callable[[], None] = lambda: None
+        binding = manifest("ClusterRoleBinding", "countersign-operator")
+        self.put(binding | {"subjects": [{"name": "countersign-operator", "namespace": HOME}]})
+        monkeypatch.setattr(kept.time, "sleep", lambda _: self.act())
+
+    def keep(
+        self,
+        namespace: str = "payments",
+        *,
+        claims: int = 2,
+        number: int = 1,
+        is_made: bool = True,
+        stem: str = "data",
+        copies: Sequence[Json] = (),
+        **told: Any,
+    ) -> str:
+        """People have signed for the deletion of a namespace with claims and a Deployment, or of
+        another target with its claims.
+
+        Returns the name of the record.
+        """
+        name, uid = f"delete-namespace-{namespace}-{number:08}", f"uid-{namespace}-{number}"
+        objects = [manifest("Namespace", namespace)]
+        volumes = []
+        for index in range(claims):
+            volume, claim = f"pv-{namespace}-{number}-{index}", f"{stem}-{index}"
+            objects.append(manifest("PersistentVolumeClaim", claim, namespace, volumeName=volume))
+            volumes.append(
+                {
+                    "name": volume,
+                    "claim": f"{namespace}/{claim}",
+                    "size": "50Gi",
+                    "uid": f"{uid}-{index}",
+                    "policy": "Delete",
+                }
+            )
+            disk = manifest(
+                "PersistentVolume",
+                volume,
+                claimRef={"namespace": namespace, "name": claim, "uid": f"{uid}-{index}"},
+            )
+            disk["spec"] |= {
+                "persistentVolumeReclaimPolicy": "Retain",
+                "capacity": {"storage": "50Gi"},
+            }
+            disk["metadata"] |= {
+                "labels": {MARK: "true"},
+                "annotations": {MARK: canonical({"record": name, "policy": "Delete"})},
+            }
+            disk["status"] = {
+                "phase": "Released" if is_made else "Bound",
+                "lastPhaseTransitionTime": render_time(NOW + HOUR),
+            }
+            self.put(disk)
+        objects.append(manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
+        if "target" in told:
+            objects = [each for each in objects if each["kind"] == "PersistentVolumeClaim"]
+        objects += copies
+        record = {
+            "request": name,
+            "target": {
+                "group": "",
+                "resource": "namespaces",
+                "namespace": "",
+                "name": namespace,
+                "uid": uid,
+            },
+            "requester": "system:serviceaccount:agents:kiro",
+            "signers": ["bob"],
+            "approved": render_time(NOW + number * HOUR / 60),
+            "until": render_time(NOW + 168 * HOUR),
+            "volumes": volumes,
+            "notCopied": ["Secrets"],
+            **told,
+        }
+        written = manifest("ConfigMap", name, HOME)
+        written["metadata"] |= {"labels": {MARK: "true"}, "annotations": {}}
+        written["data"] = {"record": json.dumps(record)}
+        written["binaryData"] = {
+            "objects.json.gz": base64.b64encode(
+                gzip.compress(json.dumps(objects).encode())
+            ).decode()
+        }
+        self.put(written)
+        if not is_made:
+            self.namespace(namespace, uid=uid, created=render_time(NOW - HOUR))
+            self.put(manifest("Deployment", "api", namespace, "apps/v1", replicas=4))
+        return name
+
+    def namespace(
+        self, name: str, *, uid: str = "new", created: str = render_time(LATER), by: str = ""
+    ) -> None:
+        annotations = {"kube-countersign.dev/created-by": by} if by else {}
+        there = manifest("Namespace", name)
+        there["metadata"] |= {"uid": uid, "creationTimestamp": created, "annotations": annotations}
+        self.put(there)
+
+    def named(self, kind: str) -> dict[str, Json]:
+        return {
+            name: each for (each_kind, _, name), each in self.objects.items() if each_kind == kind
+        }
+
+    def text(self, *arguments: str) -> str:
+        match arguments:
+            case ["get", resource, *rest] if "--ignore-not-found" in rest:
+                place = next(
+                    (each.partition("=")[2] for each in rest if each.startswith("--namespace=")), ""
+                )
+                names = rest[
+                    : next(index for index, each in enumerate(rest) if each.startswith("-"))
+                ]
+                kind = resource.partition(".")[0]
+                plural = kind if kind.endswith("s") else self._key({"kind": kind})[0]
+                found = [self.objects.get((plural, place, name)) for name in names]
+                there = [each for each in found if each]
+                return json.dumps({"items": there} if len(names) > 1 else there[0]) if there else ""
+            case _:
+                return super().text(*arguments)
+
+    def write(self, verb: str, document: JsonObject, *arguments: str) -> Any:
+        key = self._key(document)
+        if error := self.refused.get(key[2]):
+            raise error
+        if verb == "patch":
+            if "--dry-run=server" not in arguments:
+                self.on_write()
+                patch = json.loads(
+                    next(
+                        each.partition("=")[2] for each in arguments if each.startswith("--patch=")
+                    )
+                )
+                notes = (
+                    self.objects[key]["metadata"]["annotations"] | patch["metadata"]["annotations"]
+                )
+                self.objects[key]["metadata"]["annotations"] = {
+                    name: value for name, value in notes.items() if value is not None
+                }
+            return self.objects[key]
+        self.made += 1
+        self.on_write()
+        new = {"uid": f"made-{self.made}", "creationTimestamp": render_time(LATER)}
+        return super().write(
+            verb, {**document, "metadata": {**document["metadata"], **new}}, *arguments
+        )
+
+    def raw(self, verb: str, path: str, document: Any = None) -> Any:
+        """It knows no selectors and no versions."""
+        steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
+        namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
+        if plural in self.unreadable:
+            raise KubectlError(
+                "no", f'Error from server (Forbidden): User "dan" cannot get resource "{plural}"'
+            )
+        if verb == "create":
+            return self.write(verb, document)
+        if not name:
+            return {
+                "items": [
+                    deepcopy(each)
+                    for key, each in self.objects.items()
+                    if key[0] == plural and namespace in ("", key[1])
+                ]
+            }
+        found = self._get(plural, [name, f"--namespace={namespace}"])
+        if verb == "delete":
+            del self.objects[plural, namespace, name]
+        elif verb == "replace":
+            self.put(
+                found := {**document, **({"status": found["status"]} if "status" in found else {})}
+            )
+        return found
+
+    def act(self) -> None:
+        if not self.operator_works:
+            return
+        for name, record in [
+            (key[2], each) for key, each in self.objects.items() if key[:2] == ("configmaps", HOME)
+        ]:
+            notes = record["metadata"]["annotations"]
+            disks = [
+                each
+                for each in self.named("persistentvolumes").values()
+                if name in text(each, "metadata", "annotations", MARK)
+            ]
+            if DISCARD in notes:
+                del self.objects["configmaps", HOME, name]
+                for disk in disks:
+                    disk["metadata"]["labels"] = {}
+                    if disk["status"]["phase"] != "Bound":
+                        del self.objects["persistentvolumes", "", disk["metadata"]["name"]]
+            elif UNDO in notes and UNDONE not in notes:
+                homes = [
+                    name
+                    for name, each in self.named("namespaces").items()
+                    if each["metadata"]["uid"] in notes[UNDO].split(",")
+                ]
+                for disk in disks:
+                    reference = disk["spec"]["claimRef"]
+                    if (
+                        reference["namespace"] in homes
+                        and "uid" in reference
+                        and disk["status"]["phase"] != "Bound"
+                    ):
+                        del reference["uid"]
+                    claim = self.objects.get(
+                        ("persistentvolumeclaims", reference["namespace"], reference["name"])
+                    )
+                    if (
+                        claim
+                        and "uid" not in reference
+                        and claim["spec"].setdefault("volumeName", disk["metadata"]["name"])
+                        == disk["metadata"]["name"]
+                    ):
+                        reference["uid"], claim["status"], disk["status"] = (
+                            text(claim, "metadata", "uid"),
+                            {"phase": "Bound"},
+                            {"phase": "Bound"},
+                        )
+
+    def bound(self) -> dict[str, str]:
+        """The claims that have their volumes."""
+        claims = self.named("persistentvolumeclaims")
+        return {
+            name: each["spec"]["volumeName"]
+            for name, each in claims.items()
+            if text(mapping(each, "status"), "phase") == "Bound"
+        }

@@ -1,0 +1,194 @@
+"""After a refusal, an agent ends nothing else there that others made."""
+
+import pytest
+
+from countersign.api.names import ANNOTATION_MEANWHILE, ANNOTATION_WITHDRAWN
+from countersign.presentation.facts import deciding, facts_of_all
+from tests.operator._rounds import see
+from tests.support.objects import HOUR, KIRO, MINUTE, user
+from tests.support.operator import Operator
+from tests.support.replicas import request_in
+from tests.webhook._reviews import own
+from tests.webhook.test_own_work import delete, put
+
+
+@pytest.fixture
+def waits(kept):
+    kept.create()
+    assert passes(kept), "an agent that was never refused notices nothing"
+    put(kept.story, "deployments", by=None)
+    return request_in(delete(kept.story, "deployments"))
+
+
+def passes(kept, *what, **how):
+    return kept.delete(*what, stored=False, **how)["allowed"]
+
+
+def test_it_reads_the_name_and_reviewers_read_what_it_tried(kept, waits):
+    assert kept.delete(stored=False)["status"]["message"].startswith(
+        f"WAITING FOR HUMAN SIGNATURES: {waits}. "
+    )
+    request = kept.world.get("changerequests", waits)
+    for facts in (deciding(request, kept.world.now), facts_of_all([request], kept.world.now)):
+        assert any(
+            each.sentence.startswith("Also tried: delete configmaps/settings") for each in facts
+        )
+    kept.story.sign(waits)
+    assert passes(kept)
+
+
+def test_the_note_has_a_limit_and_no_dry_runs(kept, waits):
+    assert not passes(kept, dryRun=True)
+    for number in range(200):
+        kept.create(f"c{number}")
+        assert not passes(kept, f"c{number}")
+    lines = kept.world.get("changerequests", waits)["metadata"]["annotations"][
+        ANNOTATION_MEANWHILE
+    ].splitlines()
+    assert (lines[0], lines[30:]) == ("delete configmaps/c0", ["and more"])
+
+
+@pytest.mark.usefixtures("waits")
+def test_what_stays_free(kept):
+    kept.create("mine", by=KIRO)
+    kept.create("record", labels={"owner": "helm"})
+    kept.create("hook", annotations={"helm.sh/hook": "pre-upgrade"})
+    assert all(passes(kept, name) for name in ("mine", "record", "hook"))
+    pod = {
+        "name": "web-1",
+        "uid": "1",
+        "ownerReferences": [{"kind": "ReplicaSet", "controller": True}],
+    }
+    assert kept.show("DELETE", "pods", {"metadata": pod}, None)["allowed"]
+    assert not kept.show("DELETE", "pods", {"metadata": {**pod, "ownerReferences": []}}, None)[
+        "allowed"
+    ]
+    kept.story.namespace("other")
+    assert passes(kept, namespace="other")
+
+
+@pytest.mark.usefixtures("waits")
+def test_what_has_a_signature_of_its_own_is_left_to_that(kept):
+    put(kept.story, "things", by=None)
+    assert not passes(kept, "web", "things")
+    put(kept.story, "persistentvolumeclaims", "data", by=None)
+    own(kept.story, "persistentvolumeclaims", "data", "things")
+    assert passes(kept, "web", "things")
+    assert passes(kept, "web", "deployments")
+
+
+@pytest.mark.usefixtures("waits")
+def test_changing_or_marking_an_object_does_not_make_it_ones_own(kept):
+    kept.change(a="1")
+    kept.create("theirs", by=kept.story.agent("other").username)
+    put(kept.story, "configmaps", "marked")
+    assert not any(passes(kept, name) for name in ("settings", "theirs", "marked"))
+
+
+def test_one_of_forty_does_not_stop_the_others(kept):
+    kept.story.agent("team", subjects=[{"kind": "User", "name": "bot-*"}])
+    kept.create()
+    kept.story.delete(by=user("bot-1"))
+    assert (passes(kept, by="bot-1"), passes(kept, by="bot-2")) == (False, True)
+
+
+@pytest.mark.parametrize("by", ["a reviewer", KIRO, "alice@example.com"])
+def test_an_hour_after_its_end_unless_the_sponsor_withdrew_it(kept, waits, by):
+    kept.story.wait(23 * HOUR + 30 * MINUTE)
+    if by == "a reviewer":
+        kept.story.sign(waits, verdict="Reject")
+    else:
+        kept.world.update(
+            "changerequests",
+            waits,
+            lambda each: each["metadata"]["annotations"].update({ANNOTATION_WITHDRAWN: by}),
+        )
+        see(Operator(kept.world))
+    kept.story.wait(59 * MINUTE)
+    assert passes(kept) is (by == "alice@example.com")
+    kept.story.wait(MINUTE)
+    assert passes(kept)
+
+
+@pytest.mark.parametrize("how", ["namespace signed away", "audit", "expired", "target gone"])
+@pytest.mark.usefixtures("waits")
+def test_what_opens_it(kept, how):
+    if how == "audit":
+        kept.story.change("protectedenvironments", "default", mode="Audit")
+    elif how == "expired":
+        kept.story.wait(24 * HOUR)
+    elif how == "target gone":
+        kept.world.delete("deployments", "web", namespace="payments")
+        see(Operator(kept.world))
+    else:
+        kept.story.sign(request_in(kept.story.delete()))
+    assert passes(kept)
+
+
+@pytest.mark.parametrize(
+    ("plural", "running", "stopped"),
+    [
+        ("resourcequotas", {"hard": {"pods": "9"}}, {"hard": {"pods": "0"}}),
+        ("replicationcontrollers", {"replicas": 2}, {"replicas": 0}),
+    ],
+)
+@pytest.mark.usefixtures("waits")
+def test_a_stop_is_refused_and_a_start_is_not(kept, plural, running, stopped):
+    before, after = (
+        {"metadata": {"name": "one", "uid": "1"}, "spec": spec} for spec in (running, stopped)
+    )
+    assert not kept.show("UPDATE", plural, before, after)["allowed"]
+    assert kept.show("UPDATE", plural, after, before)["allowed"]
+
+
+def owned_by(kind, uid="theirs"):
+    return {
+        "name": "one",
+        "uid": "1",
+        "ownerReferences": [{"kind": kind, "uid": uid, "controller": True}],
+    }
+
+
+@pytest.mark.parametrize(
+    ("resource", "owner", "rest", "is_free"),
+    [
+        ("pods", "Job", {"status": {"phase": "Running"}}, False),
+        ("pods", "Job", {"status": {"phase": "Succeeded"}}, True),
+        ("pods", "Workflow", {}, False),
+        ("pods", "StatefulSet", {}, True),
+        ("jobs", "CronJob", {}, False),
+        (
+            "jobs",
+            "CronJob",
+            {"status": {"conditions": [{"type": "Complete", "status": "True"}]}},
+            True,
+        ),
+        ("replicasets", "Deployment", {"spec": {"replicas": 0}}, False),
+        ("replicasets", "Deployment", {"spec": {"replicas": 2}}, True),
+        ("controllerrevisions", "StatefulSet", {}, False),
+    ],
+)
+@pytest.mark.usefixtures("waits")
+def test_only_what_a_controller_replaces_is_free(kept, resource, owner, rest, is_free):
+    old = {"metadata": owned_by(owner), **rest}
+    assert kept.show("DELETE", resource, old, None)["allowed"] is is_free
+
+
+@pytest.mark.usefixtures("waits")
+def test_the_pod_of_the_agents_own_job_is_free(kept):
+    kept.show("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
+    assert kept.show("DELETE", "pods", {"metadata": owned_by("Job", "mine")}, None)["allowed"]
+
+
+def test_evictions_are_denied_only_while_a_request_is_pending_and_never_recorded(kept):
+    def evict():
+        eviction = {"metadata": {"name": "one"}}
+        return kept.show("CREATE", "pods", None, eviction, subResource="eviction", name="one")[
+            "allowed"
+        ]
+
+    kept.world.put("/api/v1/namespaces/payments/pods/one", {"metadata": owned_by("ReplicaSet")})
+    assert evict()
+    assert not kept.changes()
+    kept.story.delete()
+    assert not evict()

@@ -1,0 +1,142 @@
+"""The page as a process serves it, over a few change requests in memory, and people who use it in a
+browser.
+"""
+
+import asyncio
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from copy import deepcopy
+from dataclasses import replace
+from datetime import timedelta
+from threading import Thread
+from typing import Any
+
+from countersign.api.names import ANNOTATION_REASON
+from countersign.api.types import Target
+from countersign.api.v1alpha1 import render_change_request
+from countersign.features.web_ui.app import application
+from countersign.features.web_ui.cache import Book
+from countersign.features.web_ui.signing import Desk
+from countersign.http.server import Server
+from countersign.kube.api import NotFoundError
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import Json, JsonObject
+from countersign.kube.times import render_time
+from tests.browser.people import HOST
+from tests.support.objects import change_request
+from tests.support.signing_desk import looked_at
+
+REVIEWERS = ["dora", "erin"]
+
+
+class Site:
+    """Differs from a cluster: whatever a passkey has signed counts, and at once.
+
+    `local`: the port at which people only look.
+    """
+
+    def __init__(self) -> None:
+        self.requests: dict[str, Json] = {}
+        self.comments: list[str] = []
+        self.book = Book(HOST)
+        self.listening = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
+        self.port, self.local = (each.getsockname()[1] for each in self.listening)
+        clock = SystemClock()
+        app = application(
+            self.book, Desk(self, self.book, clock), clock, host=HOST, local=self.local, ready=str
+        )
+        self.web = Server(app, None)
+        self.loop = asyncio.new_event_loop()
+
+    @contextmanager
+    def running(self) -> Iterator["Site"]:
+        thread = Thread(
+            target=self.loop.run_until_complete, args=(self.web.serve(sockets=self.listening),)
+        )
+        thread.start()
+        try:
+            yield self
+        finally:
+            self.web.should_exit = True
+            thread.join()
+            self.loop.close()
+
+    def ask(
+        self, name: str, *, status: JsonObject | None = None, reason: str = "", **fields: Any
+    ) -> str:
+        """An agent asks to delete this namespace. Returns the request's name."""
+        now = SystemClock().now()
+        request = change_request(
+            **{
+                "target": Target("", "v1", "namespaces", name, uid=name),
+                "expires_at": now + timedelta(hours=24),
+                **fields,
+            }
+        )
+        document = render_change_request(
+            replace(request, meta=replace(request.meta, name=f"delete-{name}"))
+        )
+        document["metadata"]["creationTimestamp"] = render_time(now)
+        document["metadata"]["annotations"] = {ANNOTATION_REASON: reason}
+        self._store(
+            {
+                **document,
+                "status": {
+                    "outcome": "Pending",
+                    "message": "",
+                    "eligibleReviewers": REVIEWERS,
+                    **looked_at(),
+                    **(status or {}),
+                },
+            }
+        )
+        return f"delete-{name}"
+
+    def register(self, name: str, *lines: str, last_signed: str = "") -> None:
+        """A Reviewer with these passkeys."""
+        until = render_time(SystemClock().now() + timedelta(days=30))
+        keys = [
+            {"name": f"phone-{number}", "publicKey": line, "notAfter": until}
+            for number, line in enumerate(lines)
+        ]
+        spec, status = (
+            {"usernames": [f"{name}@example.com"], "keys": keys},
+            {"lastSigned": last_signed},
+        )
+        self._tell(
+            self.book.take_reviewer, {"metadata": {"name": name}, "spec": spec, "status": status}
+        )
+
+    def set_status(self, name: str, **fields: Any) -> None:
+        document = deepcopy(self.requests[name])
+        document["status"] |= fields
+        self._store(document)
+
+    def _store(self, document: Json) -> None:
+        document["metadata"]["resourceVersion"] = str(
+            int(document["metadata"].get("resourceVersion", 0)) + 1
+        )
+        self.requests[document["metadata"]["name"]] = document
+        self._tell(self.book.take_request, document)
+
+    def _tell(self, listener: Any, document: Json) -> None:
+        """The book belongs to the server's thread."""
+        self.loop.call_soon_threadsafe(listener, "MODIFIED", document)
+
+    async def get(self, path: str) -> Json:
+        name = path.rpartition("/")[2]
+        if name not in self.requests:
+            raise NotFoundError(404, f"{name} is not there")
+        return self.requests[name]
+
+    async def create(self, _path: str, approval: JsonObject) -> None:
+        self.comments.append(approval["spec"]["comment"])
+        outcome = {"Reject": "Rejected"}.get(approval["spec"]["decision"], "Approved")
+        signed = {"reviewer": approval["spec"]["reviewer"], "at": render_time(SystemClock().now())}
+        self.set_status(
+            approval["spec"]["changeRequest"],
+            outcome=outcome,
+            approvals=[signed],
+            message=f"{outcome} by {signed['reviewer']}.",
+        )

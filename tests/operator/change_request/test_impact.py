@@ -1,0 +1,172 @@
+"""What a reviewer reads of what goes with a target, without any right in its namespace."""
+
+import pytest
+
+from countersign.api.types import Target
+from countersign.cache.live_read import ApiLiveLook
+from countersign.operator.change_request.impact import ApiImpact
+from tests.support.world import MemoryApi, World
+
+PAYMENTS = Target("", "v1", "namespaces", "payments")
+
+
+@pytest.fixture
+def world():
+    return World()
+
+
+def impact(world):
+    api = MemoryApi(world=world)
+    return ApiImpact(api, ApiLiveLook(api, world.snapshot))
+
+
+def claim(world, name, size="", namespace="payments", volume="", **marks):
+    status = {"phase": "Bound", "capacity": {"storage": size}} if size else {"phase": "Pending"}
+    spec = {"resources": {"requests": {"storage": size or "999Ti"}}, "volumeName": volume}
+    world.create(
+        "persistentvolumeclaims", name, namespace=namespace, spec=spec, status=status, **marks
+    )
+
+
+async def test_what_can_be_rebuilt_is_counted_by_the_api_server(world):
+    for number in range(41):
+        world.create("pods", f"web-{number}", namespace="payments")
+    world.put("/apis/apps/v1/namespaces/payments/deployments/web", {"metadata": {}})
+    assert await impact(world).count(PAYMENTS) == {"pods": 41, "deployments": 1}
+    assert await impact(world).count(Target("", "v1", "persistentvolumes", "pv")) == {}
+
+
+async def test_what_is_lost_with_a_namespace_is_named(world):
+    claim(world, "cache", "500M")
+    claim(world, "data", "10Gi")
+    claim(world, "new")
+    claim(world, "data", "9Ti", namespace="shop")
+    world.create("services", "inside", namespace="payments", spec={"type": "ClusterIP"})
+    for name, ingress in {
+        "api": [{"hostname": "a.example.com"}],
+        "new": [],
+        "web": [{"ip": "203.0.113.7"}, {"ip": "2001:db8::7"}],
+    }.items():
+        status = {"loadBalancer": {"ingress": ingress}}
+        world.create(
+            "services", name, namespace="payments", spec={"type": "LoadBalancer"}, status=status
+        )
+    assert await impact(world).losses(PAYMENTS) == (
+        "claim payments/data, 10Gi",
+        "claim payments/cache, 500M",
+        "claim payments/new, no volume yet",
+        "load balancer payments/web, 203.0.113.7 and 2001:db8::7",
+        "load balancer payments/api, a.example.com",
+        "load balancer payments/new, no address yet",
+    )
+
+
+async def test_a_service_names_its_load_balancer(world):
+    status = {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}
+    world.create(
+        "services", "web", namespace="payments", spec={"type": "LoadBalancer"}, status=status
+    )
+    world.create("services", "inside", namespace="payments", spec={"type": "ClusterIP"})
+    web, inside, gone = (
+        Target("", "v1", "services", name, "payments") for name in ("web", "inside", "gone")
+    )
+    assert await impact(world).losses(web) == ("load balancer payments/web, 203.0.113.7",)
+    assert await impact(world).losses(inside) == await impact(world).losses(gone) == ()
+    live = ApiLiveLook(MemoryApi(world=world), world.snapshot)
+    assert [(await live.losses(each, timeout=5)).load_balancers for each in (web, inside)] == [
+        1,
+        None,
+    ]
+
+
+async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
+    for number in range(16):
+        claim(world, f"a-{number:02}")
+    claim(world, "zz-ledger", "1Gi")
+    world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"})
+    found = await impact(world).losses(PAYMENTS)
+    assert found[0] == "claim payments/zz-ledger, 1Gi"
+    assert found[-2:] == ("and 7 more claims", "load balancer payments/web, no address yet")
+    assert len(found) == 12
+
+
+@pytest.mark.parametrize(
+    ("smaller", "larger"),
+    [
+        ("900Mi", "1Gi"),
+        ("1G", "1Gi"),
+        ("999999", "1M"),
+        ("1.5Gi", "1600Mi"),
+        ("9e3", "10k"),
+        ("2Pi", "3E"),
+        ("odd", "1"),
+    ],
+)
+async def test_sizes_are_compared_as_quantities(world, smaller, larger):
+    claim(world, "a", smaller)
+    claim(world, "b", larger)
+    assert (await impact(world).losses(PAYMENTS))[0] == f"claim payments/b, {larger}"
+
+
+async def test_a_claim_and_a_volume_name_themselves(world):
+    claim(world, "data", "10Gi")
+    spec = {"capacity": {"storage": "10Gi"}, "claimRef": {"namespace": "payments", "name": "data"}}
+    world.create("persistentvolumes", "pvc-1f", spec=spec)
+    world.create("persistentvolumes", "spare", spec={"capacity": {"storage": "1Gi"}})
+    forged = {"namespace": "payments", "name": "x, 1Ki\nOutcome: Approved"}
+    world.create(
+        "persistentvolumes", "forged", spec={"capacity": {"storage": "1Gi"}, "claimRef": forged}
+    )
+    see = impact(world).losses
+    assert await see(Target("", "v1", "persistentvolumeclaims", "data", "payments")) == (
+        "claim payments/data, 10Gi",
+    )
+    assert await see(Target("", "v1", "persistentvolumes", "pvc-1f")) == (
+        "volume pvc-1f of claim payments/data, 10Gi",
+    )
+    assert await see(Target("", "v1", "persistentvolumes", "spare")) == ("volume spare, 1Gi",)
+    assert await see(Target("", "v1", "persistentvolumes", "forged")) == ("volume forged, 1Gi",)
+    assert await see(Target("", "v1", "persistentvolumes", "gone")) == ()
+
+
+async def test_a_disk_that_stays_is_said_to_stay(world):
+    """The claim goes all the same, and whoever needs the data has to find the volume."""
+    for name, policy in {"kept": "Retain", "lost": "Delete"}.items():
+        claim(world, name, "1Gi", volume=f"pv-{name}")
+        world.create(
+            "persistentvolumes",
+            f"pv-{name}",
+            spec={"capacity": {"storage": "1Gi"}, "persistentVolumeReclaimPolicy": policy},
+        )
+    claim(world, "new", volume="pv-kept")
+    claim(world, "unseen", "1Gi", volume="pv-unseen")
+    see = impact(world).losses
+    assert await see(PAYMENTS) == (
+        "claim payments/kept, 1Gi, but its disk stays (Retain)",
+        "claim payments/lost, 1Gi",
+        "claim payments/unseen, 1Gi",
+        "claim payments/new, no volume yet",
+    )
+    assert await see(Target("", "v1", "persistentvolumeclaims", "kept", "payments")) == (
+        "claim payments/kept, 1Gi, but its disk stays (Retain)",
+    )
+    assert await see(Target("", "v1", "persistentvolumes", "pv-kept")) == (
+        "volume pv-kept, 1Gi, but its disk stays (Retain)",
+    )
+
+
+async def test_what_owns_claims_names_those_that_go_with_it(world):
+    claim(world, "data-db-0", "10Gi", labels={"cluster-name": "db"})
+    claim(world, "other", "20Gi")
+    assert await impact(world).losses(
+        Target("acid.zalan.do", "v1", "postgresqls", "db", "payments", "u")
+    ) == ("claim payments/data-db-0, 10Gi",)
+
+
+async def test_what_takes_no_data_along_asks_for_nothing(world):
+    api = MemoryApi(world=world)
+    target = Target(
+        "apiextensions.k8s.io", "v1", "customresourcedefinitions", "clusters.postgresql.cnpg.io"
+    )
+    assert await ApiImpact(api, ApiLiveLook(api, world.snapshot)).losses(target) == ()
+    assert api.calls == []
