@@ -1,0 +1,69 @@
+"""Builds one entry of the webhook configuration, and the match conditions that select requesters."""
+
+from collections.abc import Sequence
+
+from countersign.api.names import GROUP, LABEL_PROTECTED
+from countersign.kube.cel import negated
+from countersign.kube.document import Json
+from countersign.policies.matching import is_builtin
+from countersign.policies.objects import Rule, Site, client, condition, only_agents
+from countersign.policies.shards import Shard
+
+
+def build_webhook_entry(
+    site: Site,
+    name: str,
+    rules: Sequence[Rule],
+    conditions: Sequence[Json],
+    *,
+    protected: Sequence[str] = (),
+    fail_open: bool = False,
+) -> Json:
+    """`protected`: the entry only matches namespaces whose protection label has such a value.
+
+    `fail_open`: without an answer from the webhook, the request is allowed after a short timeout.
+    """
+    selector = (
+        {
+            "matchExpressions": [
+                {"key": LABEL_PROTECTED, "operator": "In", "values": list(protected)}
+            ]
+        }
+        if protected
+        else {}
+    )
+    return {
+        "name": f"{name}.{GROUP}",
+        "clientConfig": client(site),
+        "rules": [rule.body() for rule in rules],
+        "failurePolicy": "Ignore" if fail_open else "Fail",
+        "matchPolicy": "Equivalent",
+        "namespaceSelector": selector,
+        "objectSelector": {},
+        "sideEffects": "NoneOnDryRun",
+        "timeoutSeconds": 3 if fail_open else 10,
+        "admissionReviewVersions": ["v1"],
+        "matchConditions": list(conditions),
+    }
+
+
+def exclude_builtin_controllers() -> Json:
+    return condition("not-a-built-in-controller", negated(is_builtin()))
+
+
+def match_agents(shards: Sequence[Shard]) -> list[Json]:
+    """The match conditions for agents' requests.
+
+    If the agents' names need several expressions, other requesters match too, and the webhook
+    identifies the agents itself.
+    """
+    return only_agents(shards) or [exclude_builtin_controllers()]
+
+
+def exclude_agents(shards: Sequence[Shard]) -> list[Json]:
+    """The match conditions that leave out agents, who have entries of their own.
+
+    If the agents' names need several expressions, agents match both entries. The webhook is then
+    called twice, and denies both times.
+    """
+    return [condition("not-an-agent", negated(shards[0].matches))] if len(shards) == 1 else []

@@ -1,0 +1,205 @@
+"""The webhook entries for environments with `protectFrom: People` or `Everyone`. They select by the
+namespace that a request touches.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api import protection_levels
+from countersign.api.protected_kinds import BUILT_IN, KINDS, RUNNING, SCALED
+from countersign.api.types import GroupResource, Mode, ProtectedEnvironment, ProtectFrom
+from countersign.kube.cel import FALSE, TRUE, every, negated, some
+from countersign.kube.document import Json
+from countersign.policies import data_deletion
+from countersign.policies.matching import covers, is_human, is_machine
+from countersign.policies.objects import (
+    HELD_NAMESPACE,
+    MATTERS,
+    NAMESPACES,
+    Rule,
+    Site,
+    condition,
+    has_subresource,
+    operation,
+    resource_in,
+    rules_for,
+)
+from countersign.policies.shards import Shard
+from countersign.policies.webhooks.destructive_requests import (
+    MAX_EXPRESSION_LENGTH,
+    list_extra_kinds,
+    match_data_owners,
+    match_namespace_leaving,
+    match_outage_update,
+    protects_workloads,
+)
+from countersign.policies.webhooks.entry import build_webhook_entry, exclude_agents
+
+PROTECTED_FROM_PEOPLE: Final = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
+
+_NAMESPACE: Final = GroupResource("", "namespaces")
+_NAMESPACED_KINDS: Final = [kind for kind in BUILT_IN if KINDS[kind].namespaced]
+_CLUSTER_KINDS: Final = [kind for kind in BUILT_IN if not KINDS[kind].namespaced]
+_SCALE_RULE: Final = Rule(
+    "apps", [f"{kind.resource}/scale" for kind in SCALED], ["UPDATE"], "Namespaced"
+)
+
+
+def build_non_agent_entries(
+    site: Site, shards: Sequence[Shard], environments: Sequence[ProtectedEnvironment]
+) -> list[Json]:
+    """The entries `people…` match humans, and the entries `everyone…` match machines.
+
+    Environments in Audit mode have entries of their own, since those fail open.
+    """
+    entries: list[Json] = []
+    for name, is_requester, protect_from in (
+        ("people", is_human(), PROTECTED_FROM_PEOPLE),
+        ("everyone", is_machine(), (ProtectFrom.EVERYONE,)),
+    ):
+        requesters = [condition("a-requester-held-back", is_requester), *exclude_agents(shards)]
+        enforcing, auditing = (
+            [
+                environment
+                for environment in environments
+                if environment.protect_from in protect_from and environment.mode is mode
+            ]
+            for mode in (Mode.ENFORCE, Mode.AUDIT)
+        )
+        enforce_labels, audit_labels = (
+            protection_levels.enforced(protect_from),
+            protection_levels.on_trial(protect_from),
+        )
+        # After a change of mode, the operator needs a moment to relabel the namespaces.
+        if not (enforcing and auditing):
+            enforce_labels = audit_labels = [*enforce_labels, *audit_labels]
+        if enforcing:
+            entries += _build_entry_pair(site, name, requesters, enforcing, enforce_labels)
+        if auditing:
+            entries += _build_entry_pair(
+                site, f"{name}-trial", requesters, auditing, audit_labels, covered=enforcing
+            )
+        if enforcing and (kinds := _find_audit_only_kinds(site, auditing, enforcing)):
+            entries.append(
+                build_webhook_entry(
+                    site,
+                    f"{name}-trial-listed",
+                    rules_for(kinds, ["DELETE"], "Namespaced"),
+                    requesters,
+                    protected=enforce_labels,
+                    fail_open=True,
+                )
+            )
+    return entries
+
+
+def _build_entry_pair(
+    site: Site,
+    name: str,
+    requesters: Sequence[Json],
+    environments: Sequence[ProtectedEnvironment],
+    labels: Sequence[str],
+    covered: Sequence[ProtectedEnvironment] = (),
+) -> list[Json]:
+    """One entry for cluster-scoped kinds, and one for objects in namespaces with these `labels`.
+
+    Updates match only for humans: operators and storage drivers must be able to add owners and to
+    release volumes.
+
+    `covered`: environments that have entries already. A request that matched two entries would be
+    recorded twice.
+    """
+    for_humans = name.startswith("people")
+    fail_open = environments[0].mode is Mode.AUDIT
+    operations = ["DELETE", "UPDATE"] if for_humans else ["DELETE"]
+    deletes = operation("DELETE")
+    if for_humans:
+        deletes = some(deletes, _match_indirect_deletion())
+    custom_kinds = [*site.observed.kinds, *list_extra_kinds(environments)]
+
+    covered_kinds = _list_protected_kinds(site, covered) if covered else frozenset()
+    cluster_kinds = [
+        kind
+        for kind in (*_CLUSTER_KINDS, *custom_kinds)
+        if kind == _NAMESPACE or kind not in covered_kinds
+    ]
+    cluster_rules = [
+        *rules_for(_add_status_subresources(cluster_kinds), operations, "Cluster"),
+        Rule("", NAMESPACES, ["UPDATE"], "Cluster"),
+    ]
+    is_protected = _match_protected_namespace(environments, deletes)
+    if covered:
+        is_protected = every(is_protected, negated(_match_protected_namespace(covered, deletes)))
+    is_other_kind = negated(every('request.resource.group == ""', resource_in(["namespaces"])))
+    cluster_condition = condition(HELD_NAMESPACE, some(every(deletes, is_other_kind), is_protected))
+
+    workloads = RUNNING if for_humans and protects_workloads(environments) else ()
+    owner_kinds, owns_data = match_data_owners(site, [*custom_kinds, *workloads])
+    namespaced_kinds = [*_NAMESPACED_KINDS, *custom_kinds, *workloads, *owner_kinds]
+    namespaced_rules = [
+        *rules_for(_add_status_subresources(namespaced_kinds), operations, "Namespaced"),
+        *([_SCALE_RULE] if workloads else []),
+    ]
+    namespaced_condition = condition(
+        MATTERS, some(every(owns_data, deletes), match_outage_update() if workloads else FALSE)
+    )
+    return [
+        build_webhook_entry(
+            site, name, cluster_rules, [*requesters, cluster_condition], fail_open=fail_open
+        ),
+        build_webhook_entry(
+            site,
+            f"{name}-inside",
+            namespaced_rules,
+            [*requesters, namespaced_condition],
+            protected=labels,
+            fail_open=fail_open,
+        ),
+    ]
+
+
+def _find_audit_only_kinds(
+    site: Site, auditing: Sequence[ProtectedEnvironment], enforcing: Sequence[ProtectedEnvironment]
+) -> list[GroupResource]:
+    enforced_kinds = _list_protected_kinds(site, enforcing)
+    return [kind for kind in list_extra_kinds(auditing) if kind not in enforced_kinds]
+
+
+def _list_protected_kinds(
+    site: Site, environments: Sequence[ProtectedEnvironment]
+) -> frozenset[GroupResource]:
+    return BUILT_IN.union(
+        site.observed.kinds,
+        list_extra_kinds(environments),
+        RUNNING if protects_workloads(environments) else (),
+    )
+
+
+def _add_status_subresources(kinds: Sequence[GroupResource]) -> list[GroupResource]:
+    """For built-in kinds, an update of the status can also add an owner reference."""
+    return [*kinds, *(GroupResource(kind.group, f"{kind.resource}/status") for kind in kinds)]
+
+
+def _match_indirect_deletion() -> str:
+    """CEL: after this update, a controller deletes the object or its contents."""
+    releases_volume = every(
+        'request.resource.group == ""',
+        resource_in(["persistentvolumes"]),
+        (data_deletion.LOSES_DISK | data_deletion.LOSES_CLAIM).cel,
+    )
+    return every(
+        operation("UPDATE"),
+        some(data_deletion.GAINS_OWNER.cel, releases_volume, has_subresource("finalize")),
+    )
+
+
+def _match_protected_namespace(environments: Sequence[ProtectedEnvironment], deletes: str) -> str:
+    """CEL: the request deletes a Namespace of these environments, or takes it out of them.
+
+    With very many environments, it matches the deletion of every Namespace.
+    """
+    exact = some(*(covers(environment, "oldObject") for environment in environments))
+    return some(
+        every(deletes, exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE),
+        match_namespace_leaving(environments),
+    )
