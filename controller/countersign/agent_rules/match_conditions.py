@@ -42,7 +42,7 @@ from countersign.policies.objects import (
     refusal,
 )
 from countersign.policies.shards import Shard
-from countersign.policies.webhooks import by_agents, entry
+from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
 from countersign.rbac.privileged_accounts import KUBE_SYSTEM, Named, Strength, agent_accounts
 
 _ANYWHERE: Final = "agents-data"
@@ -103,7 +103,7 @@ def net(
     # Only the webhook can read a pod, so it gets each `exec`. Older versions judge it at their own
     # path, and leave a part to a policy.
     entries = [
-        entry(site, _PODS, _rules(entering), by_agents(shards))
+        build_webhook_entry(site, _PODS, _rules(entering), match_agents(shards))
         | ({} if site.older_webhooks else _door(site))
     ]
     if site.older_webhooks:
@@ -186,7 +186,9 @@ def _for_people(
                 "a-person-uses-a-cloud-account",
                 f"{is_human()} && {known.one_of(places)} && [{_KIND}].exists(kind, {meets})",
             )
-            made = entry(site, name, _rules(rows), [uses, *others], trial=accounts is not strict)
+            made = build_webhook_entry(
+                site, name, _rules(rows), [uses, *others], fail_open=accounts is not strict
+            )
             yield made | _door(site) | {"namespaceSelector": in_namespaces(places)}
 
 
@@ -262,7 +264,7 @@ def _entry(
         condition("an-agent-meets-a-rule", f"({shard.only}) && [{_KIND}].exists(kind, {meets})")
     ]
     made = (
-        entry(site, name, (), conditions)
+        build_webhook_entry(site, name, (), conditions)
         | _door(site)
         | {**selectors, "rules": constraints(*_rules(rows))["resourceRules"]}
     )

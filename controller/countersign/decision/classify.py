@@ -157,7 +157,7 @@ def classify(request: Request) -> Classified:
     All kinds of objects have the same class for deletions: decision/coverage.py counts the losses.
 
     The API server sends us only those other updates that stop an object, or after which a
-    controller deletes it (policies/webhooks.py). Such an update needs the same signatures as the
+    controller deletes it (policies/webhooks/). Such an update needs the same signatures as the
     deletion.
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):

@@ -1,7 +1,7 @@
 """Checks that the API server can reach the webhook, including name, certificate and network.
 
 A dry run on the environment `default` changes nothing, and an entry of the webhook configuration
-sends it to the webhook (policies/webhooks.py). The result is the webhook's answer, or the API
+sends it to the webhook (policies/webhooks/). The result is the webhook's answer, or the API
 server's reason why there is none.
 """
 

@@ -2,7 +2,7 @@
 objects with a new owner.
 
 Agents may not make them (agent_rules/table.py). People who are held back need signatures for some
-(policies/webhooks.py).
+(policies/webhooks/).
 """
 
 from typing import Final

@@ -33,7 +33,7 @@ from countersign.policies.self_protection.policies import self_policies
 from countersign.policies.shards import deal
 from countersign.policies.suspension import suspension_policies
 from countersign.policies.unprotect_warning import leaving_policies
-from countersign.policies.webhooks import webhook_configuration
+from countersign.policies.webhooks.configuration import webhook_configuration
 from countersign.rbac.privileged_accounts import AT_LEAST, Strength
 
 _log: Final = logging.getLogger(__name__)

@@ -99,7 +99,7 @@ class Foresight:
         return answer.reason not in _IN_DOUBT
 
 
-# `classify` relies on the API server to send only some updates (policies/webhooks.py). The history
+# `classify` relies on the API server to send only some updates (policies/webhooks/). The history
 # gets all of them, so these functions repeat that choice.
 
 
