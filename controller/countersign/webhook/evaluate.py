@@ -107,6 +107,16 @@ class Terms:
 
 
 @dataclass(frozen=True, slots=True)
+class ProtectedRequest:
+    """A request that may require approval. `rule`: the agent rule that matched it, if any."""
+
+    request: Request
+    change: GuardedChange
+    snapshot: Snapshot
+    rule: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Judged:
     """`findings`: the result of validating a setting.
 

@@ -1,0 +1,115 @@
+"""The last checks before a request is allowed (step 4 of webhook/review.py): a deletion is allowed
+only when its volumes are retained and the history can record it.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.types import Losses
+from countersign.cache.views import Look
+from countersign.decision import denial
+from countersign.decision.decide import Permit, Withhold, losses_of
+from countersign.decision.request import Operation, Request
+from countersign.decision.response import Answer, Reason
+from countersign.features.undo.history.recorder import StoreUnwritableError
+from countersign.webhook.annotations import saying, with_context
+from countersign.webhook.denials import build_denial_context, deny_invalid
+from countersign.webhook.dependencies import Outside
+from countersign.webhook.evaluate import Judged, must_be_kept
+from countersign.webhook.scale_down import deny_if_scaling_deletes_pvcs
+
+BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
+"""/history skips requests that are allowed for these reasons. The review records them itself."""
+
+_DESPITE_PROTECTION: Final = BY_APPROVAL | {Reason.OWN_WORK}
+"""The reasons to allow a change that an environment in Enforce mode protects."""
+
+_FINAL_READ_SECONDS: Final = 1.0  # reserved for the live read that follows `wait_for_history`
+
+
+async def wait_for_history(
+    outside: Outside, request: Request, judged: Judged, deadline: float
+) -> bool:
+    """After an approval, wait until the operator has set up the history for this deletion.
+
+    Returns False if there was no need to wait.
+    """
+    seconds = deadline - outside.clock.monotonic() - _FINAL_READ_SECONDS
+    return (
+        outside.history is not None
+        and must_be_kept(judged)
+        and await outside.history.waited(request, judged.verdict.request, seconds)
+    )
+
+
+async def build_allow(
+    outside: Outside,
+    request: Request,
+    judged: Judged,
+    verdict: Permit,
+    live_read: Look,
+    deadline: float,
+) -> Answer:
+    """Returns a denial instead if the object is invalid, or if data would be permanently lost."""
+    if judged.findings.errors:
+        return deny_invalid(request, judged)
+    if verdict.reason in _DESPITE_PROTECTION and (
+        response := await deny_if_scaling_deletes_pvcs(outside, request, judged, deadline)
+    ):
+        return response
+    if must_be_kept(judged) and (
+        response := await _record_or_deny(outside, request, judged, verdict, live_read.disks)
+    ):
+        return response
+    answer = with_context(request, judged.facts.snapshot, verdict, judged.findings.warnings)
+    if answer.reason is Reason.AUDIT:
+        return saying(answer, {"losses": _serialize_losses(losses_of(judged.facts))}, {})
+    return answer
+
+
+async def _record_or_deny(
+    outside: Outside,
+    request: Request,
+    judged: Judged,
+    verdict: Permit,
+    unretained_volumes: Sequence[str],
+) -> Answer | None:
+    """Record the deletion in the history. Returns a denial while it could not be undone
+    (docs/rules.md, What is kept).
+    """
+    context, history = build_denial_context(request, judged.facts), outside.history
+    try:
+        if not unretained_volumes and (
+            history is None or await history.keep_signed(request, verdict.request)
+        ):
+            return None
+        response = denial.not_kept(context, verdict.request, unretained_volumes)
+    except StoreUnwritableError as error:
+        response = denial.store_unwritable(context, verdict.request, str(error))
+    denied = Withhold(Reason.NOT_KEPT, verdict.held, verdict.request, verdict.standing)
+    return with_context(request, judged.facts.snapshot, denied, answer=response)
+
+
+def _serialize_losses(losses: Losses | None) -> dict[str, int]:
+    """The losses in the format of a ChangeRequest's spec; empty if they were not counted."""
+    counts = {"volumes": losses.volumes, "loadBalancers": losses.load_balancers} if losses else {}
+    return {name: count for name, count in counts.items() if count is not None}
+
+
+async def record_in_history(
+    outside: Outside, request: Request, answer: Answer, *, rules: bool
+) -> None:
+    """Record an allowed request that neither /history nor `build_allow` records."""
+    if outside.history is None or not answer.allowed:
+        return
+    if answer.reason in BY_APPROVAL:
+        is_unrecorded = rules or request.operation is not Operation.DELETE
+    else:
+        is_unrecorded = (
+            not rules
+            and (request.operation, request.kind) == (Operation.DELETE, NAMESPACES)
+            and bool(answer.audit.get("agents"))
+        )
+    if is_unrecorded:
+        await outside.history.keep_allowed(request)
