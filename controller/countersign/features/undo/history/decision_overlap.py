@@ -26,9 +26,10 @@ from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.kinds import is_custom
 from countersign.kube.document import items, mapping, text
 from countersign.kube.errors import CountersignError
+from countersign.webhook.allows import BY_APPROVAL
 from countersign.webhook.dependencies import Outside
 from countersign.webhook.evaluate import Judge
-from countersign.webhook.review import BY_APPROVAL, Review
+from countersign.webhook.review import Review
 
 _SECONDS: Final = 1.0  # of the two that the API server waits for the history
 _IN_DOUBT: Final = (Reason.UNABLE, Reason.UNKNOWN)
