@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from countersign.app.settings import read
+from countersign.config.settings import read
 from countersign.http.server import FINISH
 from tests.chart.rendering import NAMED, Chart
 from tests.chart.test_processes import PROCESSES, container, of_both, pod

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from countersign.app.settings import read
+from countersign.config.settings import read
 from tests.chart.rendering import CHART, IMAGE, NAMED, OUT_OF_CLUSTER, Chart
 from tests.chart.test_availability import deployment, selector
 from tests.chart.test_processes import PROCESSES, container, environment, pod

@@ -2,7 +2,7 @@
 
 import yaml
 
-from countersign.app.settings import read
+from countersign.config.settings import read
 from tests.chart.rendering import NAMED, OUT_OF_CLUSTER
 from tests.docs.pages import page
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from countersign.api.types import Profile
-from countersign.app.settings import read
+from countersign.config.settings import read
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
 from tests.support.pems import Authority
 

@@ -20,8 +20,8 @@ import yaml
 
 from countersign import __main__ as program
 from countersign.api import crds, names
-from countersign.app import settings
 from countersign.cli.commands.doctor import Finding
+from countersign.config import settings
 from countersign.decision.response import Reason
 from tests.chart.reference import CHART, SCHEMA, resolved, written
 from tests.controlplane.paths import ROOT

@@ -12,8 +12,8 @@ import certifi
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
-from countersign.app.settings import read
 from countersign.app.webhook import build_webhook
+from countersign.config.settings import read
 from countersign.operator.metrics import OperatorMetrics
 
 # Nothing is asked of this server; any authority will do.

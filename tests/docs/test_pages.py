@@ -16,7 +16,7 @@ import yaml
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.types import Losses, Meta, Target
-from countersign.app.settings import read
+from countersign.config.settings import read
 from countersign.decision import denial
 from countersign.decision.identify import Agent
 from countersign.decision.quorum import standing

@@ -10,8 +10,8 @@ from typing import Final
 from countersign.agent_rules.deployer_changes import ENDS_SKIPPING, is_suspended
 from countersign.agent_rules.rule import variables
 from countersign.api.deployers import APPLICATIONS, FLUX, SOURCES
+from countersign.api.history import name_of_creation
 from countersign.decision.request import Request
-from countersign.features.undo.history.entry import name_of_creation
 from countersign.kube.document import JsonObject, mapping
 from countersign.kube.terms import NEW, OLD
 

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.app.settings import Settings, SettingsError, read
+from countersign.config.settings import Settings, SettingsError, read
 
 _UNUSABLE: Final = 2
 

@@ -8,7 +8,7 @@ from typing import Any
 from aiohttp import web
 
 from countersign.app.operator_wiring import Operator, build_operator
-from countersign.app.settings import Settings
+from countersign.config.settings import Settings
 
 _log = logging.getLogger(__name__)
 

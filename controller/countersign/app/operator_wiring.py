@@ -14,14 +14,14 @@ from uuid import uuid4
 
 from countersign.api.protected_kinds import SETTINGS
 from countersign.api.types import Mode
-from countersign.app.settings import Settings
-from countersign.app.shared import VERSION, build_api
 from countersign.cache.informer import Informer, WatchedState, path_of
 from countersign.cache.kopf_events import KopfEvents
 from countersign.cache.live_read import ApiLiveLook
 from countersign.cache.owners import Ancestry
 from countersign.cache.store import ClusterStore
 from countersign.certificates.authority import OwnAuthority
+from countersign.config.client import VERSION, build_api
+from countersign.config.settings import Settings
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.features.authorizer.files import ConfigMapFiles

@@ -21,8 +21,8 @@ from typing import Final, TypeAlias
 from countersign.api.names import API_ROOT, API_VERSION, DEFAULT_ENVIRONMENT
 from countersign.api.types import ProtectedEnvironment, Selector
 from countersign.api.v1alpha1 import parse_environment
-from countersign.app.settings import SettingsError, api_of
 from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, Attempt, AttemptOutcome
+from countersign.config.settings import SettingsError, api_of
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, name_of, parse, text
@@ -88,7 +88,7 @@ async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
         raise SettingsError(
             "It runs in a pod (helm test), or with COUNTERSIGN_API_SERVER, COUNTERSIGN_API_CA_FILE and COUNTERSIGN_TOKEN_FILE set."
         )
-    from countersign.app.shared import VERSION as OUR_VERSION  # noqa: PLC0415  # as above
+    from countersign.config.client import VERSION as OUR_VERSION  # noqa: PLC0415  # as above
     from countersign.kube.client import KubernetesApi  # noqa: PLC0415  # `--help` works without the packages that a cluster's pods need
 
     server, ca_file, token_file = found

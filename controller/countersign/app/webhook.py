@@ -9,12 +9,12 @@ from dataclasses import dataclass, replace
 import uvloop
 
 from countersign.api.names import DOOR
-from countersign.app.settings import Settings
-from countersign.app.shared import VERSION, build_api
 from countersign.cache.informer import Informer, WatchedState
 from countersign.cache.live_read import ApiLiveLook
 from countersign.cache.store import ClusterStore
 from countersign.certificates.serving import ServingCertificate
+from countersign.config.client import VERSION, build_api
+from countersign.config.settings import Settings
 from countersign.decision.limits import Bounds
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.features.authorizer.authorize import Authorizing

@@ -9,11 +9,11 @@ from countersign.api.types import Glass, ProtectedEnvironment
 from countersign.decision.emergency import GLASS_LASTS, describe, glass_is_broken
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
-from countersign.features.notifications.messages import harmless
 from countersign.kube.api import Clock
 from countersign.operator.events import ApiNotices
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, News, environment_notice, record
+from countersign.presentation.markup import harmless
 
 _TITLES: Final[Mapping[str, str]] = {
     "GlassAnnounced": "Soon people will need no signatures",

@@ -20,7 +20,6 @@ from countersign.api.suspension import (
 from countersign.api.types import AgentIdentity, Meta, Suspension, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
-from countersign.features.notifications.messages import harmless
 from countersign.kube.api import ApiError, Clock, NotFoundError
 from countersign.kube.document import JsonObject, items, text
 from countersign.kube.times import render_time
@@ -30,6 +29,7 @@ from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, News, Notice, Report, record
 from countersign.operator.status import StatusBoard
 from countersign.operator.webhook_probe import Rehearsing
+from countersign.presentation.markup import harmless
 
 POLL: Final = timedelta(seconds=0.2)
 PATIENCE: Final = 10.0

@@ -11,6 +11,7 @@ from countersign.agent_rules.accounts import agent_of, home_of
 from countersign.agent_rules.rule import Case, Finding, Lookup, Row, variables
 from countersign.agent_rules.table import RULES
 from countersign.api.deployers import Reference
+from countersign.api.history import store_of
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Mode, Target
 from countersign.cache.views import LiveLook, Question
@@ -23,7 +24,6 @@ from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.response import Answer, Reason
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import store_of
 from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 from countersign.rbac.assess import user_of

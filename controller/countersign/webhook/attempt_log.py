@@ -8,12 +8,12 @@ import logging
 from contextlib import suppress
 from typing import Final
 
+from countersign.api.history import UNSEEN_GROUPS
 from countersign.cache.views import State
 from countersign.decision.identify import Agent
 from countersign.decision.labels import account_among_agents
 from countersign.decision.request import Request
 from countersign.decision_log.record import DecisionLog, attempt
-from countersign.features.undo.history.kinds import UNSEEN_GROUPS
 from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 

@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.types import Change, Losses
-from countersign.features.notifications.messages import harmless, news_of, together
+from countersign.features.notifications.messages import news_of, together
 from countersign.operator.reports import News
+from countersign.presentation.markup import harmless
 from tests.support.objects import NOW, change_request
 from tests.support.signing_desk import looked_at
 

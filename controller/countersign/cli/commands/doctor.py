@@ -12,6 +12,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from countersign.api.history import store_of
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.cli.accounts import absent_accounts, names_of
@@ -43,7 +44,6 @@ from countersign.cli.terminal import Terminal, bold, green, red, yellow
 from countersign.features.autorun.tool_identities import coverage
 from countersign.features.cloud.checks import open_doors
 from countersign.features.undo.cli.history_health import check_store
-from countersign.features.undo.history.entry import store_of
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,

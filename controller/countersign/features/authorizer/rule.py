@@ -13,8 +13,8 @@ conditions: an access that we no longer deny must pass there too.
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from countersign.api.history import store_of
 from countersign.decision.identify import Actor, Agent
-from countersign.features.undo.history.entry import store_of
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.rbac.bypasses import BYPASSES, OURS, Denied, Ground
 

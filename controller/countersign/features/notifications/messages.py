@@ -3,7 +3,6 @@
 Text from strangers never becomes a link, a mention or markup in any service.
 """
 
-import re
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
@@ -17,21 +16,10 @@ from countersign.kube.document import JsonObject, text
 from countersign.operator.reports import News
 from countersign.presentation.change_requests import deletes, is_stop
 from countersign.presentation.facts import Fact, about_the_fate, about_the_target, title_of, undoing
+from countersign.presentation.markup import harmless
 
 _SHOWN: Final = 10  # the most pieces of news in one message
 _NAMED: Final = 5  # the most changes of one request
-_LONGEST: Final = 500  # the longest reason (policies/resource_writers.py)
-# ASCII characters that are markup in any service, and ':' and '.' within a word, which make links
-# and emojis.
-_ACTIVE: Final = re.compile(r"[#$&*<=>@\[\\\]^_`{|}~]|:(?=[^\s\d])|\.(?=[^\W\d])")
-# From an ASCII character to its full-width form, which reads the same and does nothing.
-_WIDE: Final = 0xFEE0
-
-
-def harmless(words: str) -> str:
-    """The text in one line, without links, mentions and markup."""
-    line = " ".join("".join(char if char.isprintable() else " " for char in words).split())
-    return _ACTIVE.sub(lambda match: chr(ord(match[0]) + _WIDE), line[:_LONGEST])
 
 
 def news_of(

@@ -6,9 +6,9 @@ import socket
 
 import uvloop
 
-from countersign.app.settings import Settings
-from countersign.app.shared import build_api
 from countersign.cache.informer import Informer, path_of
+from countersign.config.client import build_api
+from countersign.config.settings import Settings
 from countersign.features.web_ui.app import application
 from countersign.features.web_ui.cache import Book
 from countersign.features.web_ui.signing import Desk

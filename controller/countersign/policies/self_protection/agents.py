@@ -9,8 +9,8 @@ before authorization: the operator's repairs, or a reviewer's Approval.
 from collections.abc import Sequence
 from typing import Final
 
+from countersign.api.history import store_of
 from countersign.api.names import GROUP, RBAC
-from countersign.features.undo.history.entry import store_of
 from countersign.kube.cel import every, literals, negated, some
 from countersign.policies.matching import optional_name
 from countersign.policies.objects import (

@@ -15,9 +15,8 @@ race). A policy in a file on the API server's host ends that race (docs/static-m
 
 from typing import Final
 
+from countersign.api.history import NAME as HISTORY
 from countersign.api.names import GROUP
-from countersign.features.undo.history.entry import NAME as HISTORY
-from countersign.features.undo.history.webhook_configuration import leads_to_us
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.owner import OWNER
 from countersign.policies.agent_label import NAME as LABEL
@@ -37,7 +36,12 @@ from countersign.policies.objects import (
     refusal,
     resource_in,
 )
-from countersign.policies.self_protection.webhook_shape import FRAMES, NOT_AS_WRITTEN, as_written
+from countersign.policies.self_protection.webhook_shape import (
+    FRAMES,
+    NOT_AS_WRITTEN,
+    as_written,
+    leads_to_us,
+)
 
 NAME: Final = "countersign-guards"
 SECOND_NAME: Final = "countersign-guards-2"

@@ -13,9 +13,9 @@ in force (operator/protection/apply.py).
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.cel import constant, literal, literals
+from countersign.kube.cel import constant, every, literal, literals
 from countersign.kube.document import Json
-from countersign.policies.objects import CONFIGURATION, Guard
+from countersign.policies.objects import CONFIGURATION, Guard, Site, client
 
 NOT_AS_WRITTEN: Final = (
     f"The webhook configuration {CONFIGURATION} is not what Countersign's operator wrote. If this lasts for more than a few seconds, "
@@ -84,3 +84,20 @@ def _words(hook: Json) -> list[str]:
         for rule in hook["rules"]
     ]
     return list(map(str, words))
+
+
+def leads_to_us(site: Site) -> str:
+    """CEL: each entry of the written configuration calls our webhook.
+
+    It is sent Secrets, so no mutating policy may turn it elsewhere.
+    """
+    if site.webhook_url:
+        ours = f'hook.clientConfig.?url.orValue("").startsWith({literal(client(site, "/")["url"])})'
+    else:
+        ours = every(
+            *(
+                f'hook.clientConfig.?service.{key}.orValue("") == {literal(client(site)["service"][key])}'
+                for key in ("namespace", "name")
+            )
+        )
+    return f"object.?webhooks.orValue([]).all(hook, {ours})"

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
+from countersign.api.history import NAME, store_of
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_HISTORY
 from countersign.cli.arguments import ago
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
@@ -19,12 +20,10 @@ from countersign.features.undo.history.entry import (
     HEAD,
     LABEL_NAMESPACE,
     LABEL_SECOND,
-    NAME,
     REACH,
     Entry,
     Place,
     parse_entry,
-    store_of,
     unpack,
 )
 from countersign.features.undo.history.evidence import Change

@@ -18,8 +18,6 @@ from countersign.api.names import GROUP, LABEL_HISTORY
 from countersign.kube.document import Json, JsonObject, canonical, items, name_of, parse, text
 from countersign.kube.times import rfc3339
 
-NAME: Final = "countersign-history"
-"""Of the webhook configuration, of the ClusterRole that owns it, and of its binding."""
 FORMAT: Final = "1"
 """The value of LABEL_HISTORY. Readers pass over other values, and over members that they do not
 know.
@@ -175,11 +173,6 @@ def parse_entry(document: JsonObject) -> Entry | None:
         return None
 
 
-def store_of(own_namespace: str) -> str:
-    """The namespace of the history. The chart names it in the same way."""
-    return f"{own_namespace[:55]}-history"
-
-
 def pack(body: object) -> bytes:
     return zlib.compress(canonical(body).encode(), wbits=_GZIP)
 
@@ -193,13 +186,3 @@ def unpack(written: str) -> JsonObject | None:
     except (ValueError, zlib.error):
         return None
     return body if isinstance(body, dict) else None
-
-
-def name_of_creation(uid: str, username: str) -> str:
-    """The entry for what an agent created.
-
-    By this name the webhook finds out whether an object is the agent's own.
-    """
-    from hashlib import sha256  # noqa: PLC0415  # the plugin starts faster without it
-
-    return f"change-{sha256(canonical([uid, username]).encode()).hexdigest()[:12]}"

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from countersign.api.history import name_of_creation, store_of
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import NAMESPACES, NOTED
 from countersign.api.types import Mode
@@ -28,7 +29,7 @@ from countersign.decision.identify import Agent
 from countersign.decision.own_work import maker
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import Answer
-from countersign.features.undo.history.entry import Place, name_of_creation, store_of
+from countersign.features.undo.history.entry import Place
 from countersign.features.undo.history.kinds import is_passing
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import items, namespace_of, text

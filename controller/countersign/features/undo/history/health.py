@@ -4,9 +4,9 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api.history import store_of
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import store_of
 from countersign.features.undo.history.storage import trial_write
 from countersign.kube.api import Api, Clock
 from countersign.operator.reports import Condition, Report

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from countersign.api.names import GROUP
+from countersign.api.history import UNSEEN_GROUPS
 from countersign.features.undo.history.entry import Place
 from countersign.kube.document import JsonObject, items, strings, text
 
@@ -15,23 +15,6 @@ DEFINITIONS: Final = "customresourcedefinitions.apiextensions.k8s.io"
 HOLD_MORE: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
 """Deleting one of these deletes data that the history does not have."""
 
-UNSEEN_GROUPS: Final = frozenset(
-    {GROUP, "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
-    | {
-        f"{name}.k8s.io"
-        for name in (
-            "admissionregistration",
-            "apiregistration",
-            "authentication",
-            "authorization",
-            "certificates",
-            "coordination",
-            "events",
-            "metrics",
-        )
-    }
-)
-"""Nothing of these is stored for long, or no webhook sees them, or agents may not write them."""
 
 CORE: Final = (
     "configmaps",

@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api.history import store_of
 from countersign.api.retained_volumes import KeptRecord
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
@@ -19,7 +20,6 @@ from countersign.features.undo.history.entry import (
     REACH,
     Entry,
     parse_entry,
-    store_of,
 )
 from countersign.features.undo.history.eviction import SIGNED, giving_way
 from countersign.features.undo.volumes.store import KeptObjects, for_each

@@ -15,6 +15,7 @@ from prometheus_client import CollectorRegistry
 
 from countersign.agent_rules import deployer_suspensions
 from countersign.agent_rules.table import UNKEPT_SECRET
+from countersign.api.history import name_of_creation, store_of
 from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
@@ -27,15 +28,7 @@ from countersign.decision.response import Answer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import takes_others_along
 from countersign.features.undo.history.bodies import body_of
-from countersign.features.undo.history.entry import (
-    LABEL_ASIDE,
-    MOST_BYTES,
-    Entry,
-    Place,
-    name_of_creation,
-    pack,
-    store_of,
-)
+from countersign.features.undo.history.entry import LABEL_ASIDE, MOST_BYTES, Entry, Place, pack
 from countersign.features.undo.history.entry_writer import EntryWriter, Failure
 from countersign.features.undo.history.kinds import is_passing, is_sealed
 from countersign.features.undo.history.storage import HELM, new_name, trial_write

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.api import protection_levels
+from countersign.api.history import NAME, UNSEEN_GROUPS, store_of
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_ENVIRONMENTS,
@@ -21,8 +22,8 @@ from countersign.api.names import (
 )
 from countersign.api.types import ProtectFrom
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import HEAD, LABEL_ASIDE, NAME, store_of
-from countersign.features.undo.history.kinds import CORE, UNSEEN_GROUPS, is_custom
+from countersign.features.undo.history.entry import HEAD, LABEL_ASIDE
+from countersign.features.undo.history.kinds import CORE, is_custom
 from countersign.features.undo.history.plan import MANAGER
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.document import Json
@@ -103,23 +104,6 @@ def history_configuration(site: Site, owner_uid: str, entries: Sequence[Json]) -
             "ownerReferences": [{**owner_reference(owner_uid), "name": NAME}],
         },
     }
-
-
-def leads_to_us(site: Site) -> str:
-    """CEL: each entry of the written configuration calls our webhook.
-
-    It is sent Secrets, so no mutating policy may turn it elsewhere.
-    """
-    if site.webhook_url:
-        ours = f'hook.clientConfig.?url.orValue("").startsWith({literal(client(site, "/")["url"])})'
-    else:
-        ours = every(
-            *(
-                f'hook.clientConfig.?service.{key}.orValue("") == {literal(client(site)["service"][key])}'
-                for key in ("namespace", "name")
-            )
-        )
-    return f"object.?webhooks.orValue([]).all(hook, {ours})"
 
 
 def keeping_entries(

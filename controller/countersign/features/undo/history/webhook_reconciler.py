@@ -7,13 +7,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api.history import NAME, store_of
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import GroupResource, Mode, ProtectFrom
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import takes_others_along
 from countersign.features.undo.history.approved_deletions import signed_in
-from countersign.features.undo.history.entry import NAME, store_of
 from countersign.features.undo.history.webhook_configuration import (
     SignedAway,
     discarding_entry,

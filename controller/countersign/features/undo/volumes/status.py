@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Final
 
 from countersign.api.data_owners import data_of
+from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.protected_kinds import (
     DEFINITIONS,
     NAMESPACES,
@@ -19,7 +20,7 @@ from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.types import GroupResource, Target
 from countersign.cache.creators import roots
 from countersign.decision.undo_window import UNKEPT, takes_others_along
-from countersign.features.undo.history.kinds import RUN_ONCE, UNSEEN_GROUPS
+from countersign.features.undo.history.kinds import RUN_ONCE
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
 from countersign.kube.document import items, mapping, name_of, text
 

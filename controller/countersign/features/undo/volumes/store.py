@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
 from typing import Final, TypeVar
 
+from countersign.api.history import store_of
 from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     ANNOTATION_KEPT,
@@ -30,7 +31,7 @@ from countersign.api.retained_volumes import (
 from countersign.api.types import Target
 from countersign.cache.informer import version_number
 from countersign.cache.views import Watches
-from countersign.features.undo.history.entry import Place, pack, store_of
+from countersign.features.undo.history.entry import Place, pack
 from countersign.features.undo.history.fields import APPLIED
 from countersign.features.undo.history.inventory import Seen, parse_inventory, render_inventory
 from countersign.features.undo.history.kinds import CLAIMS

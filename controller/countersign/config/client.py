@@ -2,7 +2,7 @@
 
 from importlib.metadata import version
 
-from countersign.app.settings import Settings
+from countersign.config.settings import Settings
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import SystemClock
 

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from countersign.api.types import Profile
-from countersign.app.settings import SettingsError, read
+from countersign.config.settings import SettingsError, read
 from tests.support.pems import Authority
 
 MINIMAL = {

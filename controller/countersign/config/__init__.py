@@ -1,0 +1,1 @@
+"""The settings of a process, and the API client that they describe."""
