@@ -4,7 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
-    paths: [".github/workflows/kubernetes.yaml", "charts/**", "controller/countersign/policies/**", "controller/countersign/escalation/**", "controller/countersign/tampering/**", "controller/countersign/kube/**"]
+    paths: [".github/workflows/kubernetes.yaml", "charts/**", "controller/countersign/policies/**", "controller/countersign/agent_rules/**", "controller/countersign/operator/protection/**", "controller/countersign/kube/**"]
   schedule:
     - cron: "43 3 * * 1"
   workflow_dispatch:

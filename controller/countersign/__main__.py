@@ -7,9 +7,9 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
-from importlib import import_module
 from typing import Final
 
+from countersign.app.features import list_commands, list_hooks, load_function
 from countersign.kube.errors import CountersignError
 
 _COMMANDS: Final = {
@@ -19,36 +19,35 @@ _COMMANDS: Final = {
     "reject": "countersign.cli.commands.approve:reject_command",
     "confirm": "countersign.cli.commands.confirm:confirm_command",
     "delete": "countersign.cli.commands.confirm:delete_command",
-    "page": "countersign.features.web_ui.command:page_command",
-    "doctor": "countersign.cli.commands.doctor:doctor_command",
+    "doctor": "countersign.app.plugin:doctor_command",
     "report": "countersign.cli.commands.report:report_command",
-    "add": "countersign.cli.commands.add:add_command",
+    "add reviewer": "countersign.cli.commands.add:reviewer_command",
+    "add agent": "countersign.cli.commands.add_agent:agent_command",
     "protect": "countersign.cli.commands.protect:protect_command",
-    "run": "countersign.cli.commands.run:run_command",
-    "autorun": "countersign.features.autorun.command:autorun_command",
-    "agent-login": "countersign.features.autorun.login:login_command",
+    "run": "countersign.app.plugin:run_command",
     "kubeconfig": "countersign.cli.commands.run:kubeconfig_command",
     "wait": "countersign.cli.commands.wait:wait_command",
-    "changes": "countersign.features.undo.cli.changes:changes_command",
     "withdraw": "countersign.cli.commands.withdraw:withdraw_command",
-    "cloud": "countersign.features.cloud.command:cloud_command",
     "suspend": "countersign.cli.commands.suspend:suspend_command",
     "resume": "countersign.cli.commands.resume:resume_command",
-    "undo": "countersign.features.undo.cli.undo:undo_command",
-    "discard": "countersign.features.undo.cli.discard:discard_command",
     "log": "countersign.cli.commands.log:log_command",
-    "posture": "countersign.features.posture.command:posture_command",
     "selftest": "countersign.app.selftest:selftest_command",
     "webhook": "countersign.app.commands:webhook_command",
     "operator": "countersign.app.commands:operator_command",
     "serve-page": "countersign.app.commands:page_command",
+    **list_commands(),
 }
 """The module and function of each command.
 
 Only the module of the given command is loaded, so that `kubectl countersign` starts quickly.
 """
-_PARTS: Final = {"add": ("reviewer", "agent", "cloud-account"), "log": ("show", "verify")}
+_PARTS: Final = {
+    "add": tuple(name.removeprefix("add ") for name in _COMMANDS if name.startswith("add ")),
+    "log": ("show", "verify"),
+}
 """Commands that have subcommands."""
+_NAMES: Final = tuple(dict.fromkeys(name.partition(" ")[0] for name in _COMMANDS))
+"""The first word of each command."""
 
 _USAGE: Final = """\
 {program}: no AI agent deletes an environment until a second human has signed for it.
@@ -138,12 +137,12 @@ def _main(arguments: Sequence[str] | None) -> int:
         print(version("kubectl-countersign"))
         return 0
     name = "list" if not given or given[0].startswith("-") else given.pop(0)
-    if name not in _COMMANDS:
+    if name not in _NAMES:
         from difflib import get_close_matches  # noqa: PLC0415  # nothing else needs it
 
         from countersign.cli.program_name import program  # noqa: PLC0415  # as above
 
-        meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, _COMMANDS, 1))
+        meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, _NAMES, 1))
         print(
             f"There is no command {name!a}.{meant} See them all with: {program()} --help",
             file=sys.stderr,
@@ -154,12 +153,14 @@ def _main(arguments: Sequence[str] | None) -> int:
 
         # This prints the help or an error, and exits.
         parts_parser(name, _described()[name], _PARTS[name]).parse_args(given[:1])
+    if name not in _COMMANDS:
+        name = f"{name} {given.pop(0)}"
     return _run(name, given)
 
 
 def complete() -> int:
     """`kubectl_complete-countersign`, which kubectl runs for its completion."""
-    from countersign.cli.commands.completion import complete_words  # noqa: PLC0415  # only this command needs it
+    from countersign.app.plugin import complete_words  # noqa: PLC0415  # only this command needs it
 
     return complete_words(sys.argv[1:], _described())
 
@@ -174,9 +175,9 @@ def _described() -> dict[str, str]:
 def _run(name: str, arguments: Sequence[str]) -> int:
     try:
         if os.isatty(2) and name not in ("autorun", "agent-login", "doctor"):
-            _warn_of_lost_logins()
-        module, _, function = _COMMANDS[name].partition(":")
-        status: int = getattr(import_module(module), function)(arguments)
+            for warn in list_hooks("before_command"):
+                warn()
+        status: int = load_function(_COMMANDS[name])(arguments)
     except CountersignError as error:
         from countersign.cli.terminal import complain  # noqa: PLC0415  # as above
 
@@ -194,21 +195,6 @@ def _run(name: str, arguments: Sequence[str]) -> int:
         print("\nInterrupted.", file=sys.stderr)
         return _INTERRUPTED
     return status
-
-
-def _warn_of_lost_logins() -> None:
-    """Only if a login is wrapped or the agent's kubeconfig was changed after `autorun`.
-
-    Nobody else waits for the imports.
-    """
-    written = {}
-    with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # pathlib takes 10 ms to load
-        written = {file.name: file.stat().st_mtime for file in files}
-    if "login.sh" in written or written.get("kubeconfig", 0) > written.get("autorun.json", 0):
-        from countersign.features.autorun.tool_identities import warnings  # noqa: PLC0415  # as above
-
-        for warning in warnings():
-            print(f"Warning: {warning}", file=sys.stderr)
 
 
 def _usage() -> str:

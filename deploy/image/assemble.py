@@ -30,6 +30,10 @@ _USERS = "root:x:0:0:root:/:/sbin/nologin\nnonroot:x:65532:65532:nonroot:/:/sbin
 _GROUPS = "root:x:0:\nnonroot:x:65532:\n"
 LOADS = """\
 import countersign.app.webhook, countersign.app.operator, countersign.cli.commands.log, countersign.app.selftest, apprise
+from countersign.app.features import FEATURES, load_function
+for feature in FEATURES:
+    for entry in feature.hooks.values():
+        load_function(feature.qualify(entry))
 assert apprise.Apprise().add("json://localhost"), "apprise finds none of its services"
 """
 """What the image's commands import: a library that is missing shows when the image is built."""

@@ -9,6 +9,7 @@ import pytest
 
 from countersign.app import operator as module
 from countersign.app.operator import Operator
+from countersign.operator.extension import OperatorExtension
 from countersign.operator.leader_election import LeaseLost
 from countersign.operator.metrics import OperatorMetrics
 
@@ -62,7 +63,7 @@ class Process:
                 events=Part(),
                 owners=Part(),
                 loops=(self.upkeep,),
-                postures=Part(),
+                extensions=(OperatorExtension(task=Part().run),),
                 outage=Part(),
                 farewell=Part(),
             ),

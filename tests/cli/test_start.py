@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from countersign.__main__ import _COMMANDS
+from countersign.__main__ import _COMMANDS, _NAMES
 
 SLOW = (
     "countersign.api.types",
@@ -19,9 +19,9 @@ SLOW = (
 )
 
 
-@pytest.mark.parametrize("command", ["pending", "show", "verdict", "undo", "discard"])
+@pytest.mark.parametrize("command", ["list", "show", "approve", "undo", "discard"])
 def test_the_commands_of_reviewers_load_nothing_slow(command):
-    script = f"import sys, countersign.__main__, countersign.cli.{command}; print(*sorted(sys.modules.keys() & {{*{SLOW}}}))"
+    script = f"import sys, countersign.__main__, {_COMMANDS[command].partition(':')[0]}; print(*sorted(sys.modules.keys() & {{*{SLOW}}}))"
     assert (
         subprocess.run(
             [sys.executable, "-c", script], check=True, capture_output=True, text=True
@@ -69,9 +69,7 @@ def plugin(*arguments):
     )
 
 
-@pytest.mark.parametrize(
-    "command", [*_COMMANDS, "add reviewer", "add agent", "log show", "log verify"]
-)
+@pytest.mark.parametrize("command", sorted({*_NAMES, *_COMMANDS, "log show", "log verify"}))
 def test_every_command_explains_itself(command):
     done = plugin(*command.split(), "--help")
     assert (done.returncode, done.stderr) == (0, "")

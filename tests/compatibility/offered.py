@@ -108,7 +108,7 @@ def _commands() -> Iterator[str]:
 
     Other arguments have no names that anybody types.
     """
-    for command in program._COMMANDS:
+    for command in program._NAMES:
         for words in [[command], *([command, word] for word in program._PARTS.get(command, ()))]:
             called = " ".join(words)
             yield called

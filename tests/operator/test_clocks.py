@@ -9,6 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from countersign.app import operator_wiring
+from countersign.features.undo.operator_wiring import extend_operator
+from countersign.operator.context import OperatorContext
 from tests.features.undo.volumes._retaining import DAY, deleted, disk, policy
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import HandWatches, Operator
@@ -17,12 +19,10 @@ from tests.support.world import HandClock
 
 
 @pytest.fixture(params=[30 * DAY, -30 * DAY], ids=["ahead", "behind"])
-def wrong(request, story, monkeypatch):
+def wrong(request, story):
     """What the operator's process puts together on a node whose clock is a month off."""
     operator, skew = Operator(story.world), request.param
     operator.api.clock_ahead = skew
-    monkeypatch.setattr(operator_wiring, "build_api", lambda *_: operator.api)
-    monkeypatch.setattr(operator_wiring, "SystemClock", lambda: HandClock(story.world, skew=skew))
     settings = {
         "replica": "operator-0",
         "cluster_name": "prod",
@@ -30,7 +30,7 @@ def wrong(request, story, monkeypatch):
         "stale_after": MINUTE,
         "namespace": "countersign",
     }
-    base = operator_wiring._Base(
+    base = OperatorContext(
         SimpleNamespace(
             **settings,
             cool_off=HOUR,
@@ -38,13 +38,14 @@ def wrong(request, story, monkeypatch):
             history=False,
             history_secrets=True,
             history_mib=8,
-        )
+        ),
+        operator.api,
+        HandClock(story.world, skew=skew),
     )
     base.watches = operator.watches = HandWatches(story.world)
     base.statuses = operator.statuses
-    _, operator.lifecycle, _, operator.keeping, *_ = operator_wiring._change_requests(
-        base, SimpleNamespace(site=None)
-    )
+    operator.keeping = extend_operator(base, SimpleNamespace(site=None)).retainer
+    operator.lifecycle = operator_wiring._change_requests(base, operator.keeping)
     return operator
 
 

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
+from countersign.app.features import find_missing_features, list_hooks
 from countersign.config.settings import Settings, SettingsError, read
 
 _UNUSABLE: Final = 2
@@ -41,9 +42,9 @@ def page_command(arguments: Sequence[str]) -> int:
             "COUNTERSIGN_PAGE_HOST is not set: give the host name at which people open the page.\n"
         )
         return _UNUSABLE
-    from countersign.features.web_ui.process import run_page  # noqa: PLC0415  # as above
-
-    return run_page(settings)
+    [serve] = list_hooks("web_ui")
+    status: int = serve(settings)
+    return status
 
 
 def _settings(name: str, arguments: Sequence[str], *, listen: str) -> Settings | None:
@@ -57,6 +58,9 @@ def _settings(name: str, arguments: Sequence[str], *, listen: str) -> Settings |
         settings = read(os.environ, listen=listen)
     except SettingsError as error:
         sys.stderr.write(f"{error}\n")
+        return None
+    if missing := find_missing_features(settings):
+        sys.stderr.writelines(f"{message}\n" for message in missing)
         return None
     logging.basicConfig(
         stream=sys.stderr,

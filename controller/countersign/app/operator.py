@@ -29,7 +29,9 @@ async def _run(settings: Settings) -> int:
     try:
         return await _until(stop, parts)
     finally:
-        parts.senders.shutdown(wait=False, cancel_futures=True)
+        for extension in parts.extensions:
+            if extension.close:
+                extension.close()
         await parts.lease.release()
         await site.cleanup()
         await parts.api.close()
@@ -70,7 +72,9 @@ async def _work(parts: Operator) -> None:
         tasks.create_task(parts.owners.run())
         for loop in parts.loops:
             tasks.create_task(loop.run())
-        tasks.create_task(parts.postures.run())
+        for extension in parts.extensions:
+            if extension.task:
+                tasks.create_task(extension.task())
         tasks.create_task(parts.outage.run())
 
 

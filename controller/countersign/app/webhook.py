@@ -3,12 +3,12 @@
 import asyncio
 import logging
 import socket
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 import uvloop
 
 from countersign.api.names import DOOR
+from countersign.app.features import list_hooks
 from countersign.cache.informer import Informer, WatchedState
 from countersign.cache.live_read import ApiLiveLook
 from countersign.cache.store import ClusterStore
@@ -17,13 +17,6 @@ from countersign.config.client import VERSION, build_api
 from countersign.config.settings import Settings
 from countersign.decision.limits import Bounds
 from countersign.decision_log.writer import StreamDecisionLog
-from countersign.features.authorizer.authorize import Authorizing
-from countersign.features.authorizer.endpoint import PATH, authorizing
-from countersign.features.authorizer.metrics import AccessCounters
-from countersign.features.undo.history.decision_overlap import Foresight
-from countersign.features.undo.history.follow_up import Road
-from countersign.features.undo.history.recorder import Recorder
-from countersign.http.posts import Answer, Counters
 from countersign.http.server import Server
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock, SystemClock
@@ -39,6 +32,7 @@ from countersign.webhook.change_request_client import ApiRequests
 from countersign.webhook.change_requests import Opening
 from countersign.webhook.dependencies import Outside
 from countersign.webhook.evaluate import Judge, Terms
+from countersign.webhook.extension import WebhookContext, WebhookExtension
 from countersign.webhook.labelling import Labeller
 from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.parsers import WireParsers
@@ -55,10 +49,8 @@ class Webhook:
     reach: ApiServerProbe
     metrics: PrometheusMetrics
     review: Review
-    history: Recorder | None
     labeller: Labeller
-    attempts: AttemptLog
-    authorizer: Mapping[str, tuple[Counters, Answer]]
+    extensions: tuple[WebhookExtension, ...]
 
 
 def build_webhook(settings: Settings) -> Webhook:
@@ -122,7 +114,6 @@ def build_webhook(settings: Settings) -> Webhook:
         bounds=Bounds(settings.max_open_requests),
         remember=settings.stale_after,
     )
-    road = Road(api, outside, judge, namespace=settings.namespace).refusal
     door = Door(
         outside.live,
         LiveStrengths(RightsBook(watches), ApiAccess(api)),
@@ -130,28 +121,27 @@ def build_webhook(settings: Settings) -> Webhook:
         unkept=not settings.history_secrets,
         namespace=settings.namespace,
     )
-    recorder = Recorder(
-        api,
-        state,
-        clock,
-        metrics.registry,
-        namespace=settings.namespace,
-        is_decided=Foresight(
-            outside, judge, Review(outside, judge, opening, door), secrets=settings.history_secrets
-        ).is_decided,
-        road=road,
-        contents=settings.history_secrets,
-    )
-    history = recorder if settings.history else None
     attempts = AttemptLog(state, clock, log, namespace=settings.namespace, history=settings.history)
+    context = WebhookContext(
+        settings,
+        api,
+        outside,
+        judge,
+        Review(outside, judge, opening, door),
+        metrics,
+        attempts.record,
+    )
+    extensions: tuple[WebhookExtension, ...] = tuple(
+        extend(context) for extend in list_hooks("webhook")
+    )
+    recorder = next((each.recorder for each in extensions if each.recorder), None)
     return Webhook(
         api=api,
         watches=watches,
         certificate=certificate,
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
-        review=Review(replace(outside, history=history), judge, opening, door),
-        history=history,
+        review=Review(replace(outside, history=recorder), judge, opening, door),
         labeller=Labeller(
             api,
             state,
@@ -159,19 +149,8 @@ def build_webhook(settings: Settings) -> Webhook:
             secrets=not settings.history_secrets,
             observe=attempts.record_unless_history_will,
         ),
-        attempts=attempts,
-        authorizer=_authorizer(settings, outside, metrics) if settings.authorizer else {},
+        extensions=extensions,
     )
-
-
-def _authorizer(
-    settings: Settings, outside: Outside, metrics: PrometheusMetrics
-) -> Mapping[str, tuple[Counters, Answer]]:
-    counters = AccessCounters(metrics.registry)
-    service = Authorizing(
-        outside.state, outside.clock, outside.log, counters, our_namespace=settings.namespace
-    )
-    return {PATH: (counters, authorizing(service, counters))}
 
 
 _log = logging.getLogger(__name__)
@@ -192,10 +171,11 @@ async def _serve(settings: Settings) -> int:
         others={
             DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)),
             LABEL: (None, parts.labeller.answer),
-            **parts.authorizer,
+            **{path: route for each in parts.extensions for path, route in each.routes.items()},
         },
-        attempted=parts.attempts.record,
-        history=parts.history,
+        secret_paths={
+            route: path for each in parts.extensions for route, path in each.secret_paths.items()
+        },
         callers=frozenset(settings.client_names),
     )
     web = Server(app, parts.certificate.context, drain=settings.drain.total_seconds())
@@ -220,6 +200,7 @@ async def _serve(settings: Settings) -> int:
         for task in background:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
-        if parts.history:
-            await parts.history.finish()
+        for extension in parts.extensions:
+            if extension.finish:
+                await extension.finish()
         await parts.api.close()

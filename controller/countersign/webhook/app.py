@@ -20,8 +20,6 @@ from countersign.api.names import HEARD, HEARTBEAT
 from countersign.decision import denial
 from countersign.decision.request import Request
 from countersign.decision.response import Answer, Reason
-from countersign.features.undo.history.recorder import Recorder
-from countersign.features.undo.history.webhook_configuration import PATH as HISTORY
 from countersign.http import posts
 from countersign.http.admission_review import decode, encode
 
@@ -67,8 +65,7 @@ def application(
     others: Mapping[str, tuple[posts.Counters | None, posts.Answer]] | None = None,
     callers: frozenset[str] = frozenset(),
     seconds: float = SECONDS,
-    history: Recorder | None = None,
-    attempted: Callable[[Request], None] = lambda _: None,
+    secret_paths: Mapping[str, Callable[[], str]] | None = None,
 ) -> FastAPI:
     """The webhook's application, for an `http.server.Server`.
 
@@ -76,7 +73,7 @@ def application(
 
     `others`: further endpoints for POST requests, by path. `callers` and `seconds`: see `Posts`.
 
-    `attempted` is called with each request to the history.
+    `secret_paths`: see `WebhookExtension`.
     """
     app = FastAPI(
         docs_url=None,
@@ -88,11 +85,10 @@ def application(
         PATH: (metrics, reviewing(service, metrics)),
         f"/{HEARTBEAT}": (None, heartbeat),
         **(others or {}),
-        **({HISTORY: (None, _observed(history.answer, attempted))} if history else {}),
     }
     app.add_middleware(posts.Posts, paths=paths, callers=callers, seconds=seconds)
-    if history:
-        app.add_middleware(_only_at, path=history.path)
+    for route, path in (secret_paths or {}).items():
+        app.add_middleware(_only_at, route=route, path=path)
 
     @app.get("/livez")
     async def livez() -> Response:
@@ -116,19 +112,11 @@ def application(
     return app
 
 
-def _observed(answer: posts.Answer, observe: Callable[[Request], None]) -> posts.Answer:
-    async def observing(body: bytes) -> posts.Reply:
-        observe(decode(body))
-        return await answer(body)
-
-    return observing
-
-
-def _only_at(app: ASGIApp, path: Callable[[], str]) -> ASGIApp:
-    """The history answers only at its whole path."""
+def _only_at(app: ASGIApp, route: str, path: Callable[[], str]) -> ASGIApp:
+    """The route answers only at its whole path."""
 
     async def checked(scope: Scope, receive: Receive, send: Send) -> None:
-        is_wrong = scope["path"].startswith(HISTORY) and not compare_digest(
+        is_wrong = scope["path"].startswith(route) and not compare_digest(
             ascii(scope["path"]), ascii(path())
         )
         await (

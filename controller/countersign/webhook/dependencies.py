@@ -5,11 +5,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Protocol
 
+from countersign.api.types import ChangeRequest
 from countersign.cache.views import LiveLook, State
 from countersign.decision.request import Request
 from countersign.decision.response import Answer
 from countersign.decision_log.record import DecisionLog, decision
-from countersign.features.undo.history.recorder import Recorder
 from countersign.kube.api import Clock
 from countersign.kube.errors import UnableError
 from countersign.webhook.evaluate import Parsers
@@ -31,6 +31,26 @@ class Metrics(Protocol):
         """A change is allowed only because these environments are in Audit mode."""
 
 
+class StoreUnwritableError(UnableError):
+    """The history takes no entry now."""
+
+
+class DeletionRecorder(Protocol):
+    """Records what a review allows, so that it can be undone (features/undo/history)."""
+
+    async def keep_allowed(self, request: Request) -> None:
+        """Record an allowed write. A failure does not stop the write."""
+
+    async def waited(self, request: Request, signed: ChangeRequest | None, seconds: float) -> bool:
+        """Wait at most `seconds` until `keep_signed` can succeed. False if it can at once."""
+
+    async def keep_signed(self, request: Request, signed: ChangeRequest | None) -> bool:
+        """Record an approved deletion. False if it must not begin yet.
+
+        Raises StoreUnwritableError.
+        """
+
+
 @dataclass(frozen=True, slots=True)
 class Outside:
     """The ports that a review needs."""
@@ -41,7 +61,7 @@ class Outside:
     log: DecisionLog
     metrics: Metrics
     parsers: Parsers
-    history: Recorder | None = None
+    history: DeletionRecorder | None = None
 
     def recorded(self, request: Request, answer: Answer, seconds: float) -> Answer | None:
         """Record the decision before answering (invariant 11). None if that fails.

@@ -42,14 +42,13 @@ from countersign.decision.request import Operation, Request
 from countersign.decision.response import Answer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.statefulset_retention import POLICY, claims_of, dropped
-from countersign.features.undo.history.recorder import StoreUnwritableError
 from countersign.kube.document import text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.webhook.agent_rules import Door, by_rule, refused_at_once
 from countersign.webhook.annotations import saying, with_context
 from countersign.webhook.approvals import JustSigned, NewApprovals
 from countersign.webhook.change_requests import Opening, required_signatures
-from countersign.webhook.dependencies import LOOK_SECONDS, Outside
+from countersign.webhook.dependencies import LOOK_SECONDS, Outside, StoreUnwritableError
 from countersign.webhook.evaluate import (
     Judge,
     Judged,

@@ -52,7 +52,7 @@ def test_names_of_what_can_come_back(monkeypatch, capsys):
             "",
         )
     ]
-    monkeypatch.setattr("countersign.features.undo.cli.retained_records.records", lambda _: kept)
+    monkeypatch.setattr("countersign.features.undo.cli.completion.records", lambda _: kept)
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", "undo", "pay"])
     complete()
     assert capsys.readouterr().out.splitlines() == ["payments", ":4"]

@@ -8,12 +8,10 @@ from countersign.api.names import API_VERSION, RBAC
 from countersign.api.usernames import folded
 from countersign.cli.apply import add_flags, is_dry_run, submit, united_keys
 from countersign.cli.arguments import command_parser, duration, kubectl_of
-from countersign.cli.commands.add_agent import agent_command
 from countersign.cli.kubectl import Cluster, list_all
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import reviewer_name
 from countersign.cli.terminal import Terminal, dim, yellow
-from countersign.features.cloud.add_account import cloud_account_command
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError
@@ -33,17 +31,7 @@ _REVIEWER_EXAMPLES: Final = """\
   {program} add reviewer bob --renew                     let that passkey count for another 90 days"""
 
 
-def add_command(arguments: Sequence[str]) -> int:
-    """The first argument says what to add."""
-    what, *rest = arguments
-    return {
-        "reviewer": _reviewer_command,
-        "agent": agent_command,
-        "cloud-account": cloud_account_command,
-    }[what](rest)
-
-
-def _reviewer_command(arguments: Sequence[str]) -> int:
+def reviewer_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "add reviewer",
         "Register a person who may sign, or add keys to one who is registered.",

@@ -12,7 +12,6 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from countersign.api.history import store_of
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.cli.accounts import absent_accounts, names_of
@@ -20,8 +19,11 @@ from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.doctor_labels import check_labelling
 from countersign.cli.commands.doctor_setup import (
     NAMED,
+    ClusterCheck,
+    ClusterObjects,
     Finding,
     State,
+    WorkstationCheck,
     check_accounts,
     check_empty,
     check_log_collector,
@@ -41,9 +43,6 @@ from countersign.cli.kubectl import (
 )
 from countersign.cli.suspended_agents import check_suspensions
 from countersign.cli.terminal import Terminal, bold, green, red, yellow
-from countersign.features.autorun.tool_identities import coverage
-from countersign.features.cloud.checks import open_doors
-from countersign.features.undo.cli.history_health import check_store
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,
@@ -81,7 +80,11 @@ _REPORTED: Final = {"environment": frozenset({"InForce"}), "agent": frozenset({"
 _INDIRECT: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
 
 
-def doctor_command(arguments: Sequence[str]) -> int:
+def doctor_command(
+    arguments: Sequence[str],
+    cluster_checks: Sequence[ClusterCheck] = (),
+    workstation_checks: Sequence[WorkstationCheck] = (),
+) -> int:
     """Exit status 0: protection is in force. 1: it is not, or that could not be proven.
 
     With `--strict`, an open bypass also gives 1.
@@ -98,11 +101,8 @@ def doctor_command(arguments: Sequence[str]) -> int:
         help="also exit with status 1 if a bypass is open, or could not be ruled out",
     )
     options = parser.parse_args(arguments)
-    findings = examine(kubectl_of(options), SystemClock().now())
-    findings += [
-        Finding(State.CHECK if each.remedy else State.OK, *each, bypass=bool(each.remedy))
-        for each in coverage()
-    ]
+    findings = examine(kubectl_of(options), SystemClock().now(), cluster_checks)
+    findings += [finding for check in workstation_checks for finding in check()]
     bypasses = sum(finding.bypass for finding in findings)
     in_force = all(finding.state is not State.FAILED for finding in findings)
     terminal = Terminal()
@@ -148,7 +148,7 @@ def show(findings: Iterable[Finding], terminal: Terminal) -> None:
             terminal.say(f"{'':<8}", bold("Remedy: "), finding.remedy)
 
 
-def examine(cluster: Cluster, now: datetime) -> list[Finding]:
+def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()) -> list[Finding]:
     """The proof comes first. Raises KubectlError if Countersign's own objects cannot be read."""
     environments, identities, *others = at_once(
         partial(list_all, cluster, f"protectedenvironments.{GROUP}"),
@@ -194,6 +194,9 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
     people = check_people([each for each in environments if name_of(each) not in empty])
     ours = [each for each in deployments or () if namespace_of(each) == own_namespace]
     proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
+    objects = ClusterObjects(
+        own_namespace, environments, identities, namespaces or (), service_accounts or ()
+    )
     return [
         proof,
         # Without a proof, do not claim that people are held back.
@@ -213,13 +216,8 @@ def examine(cluster: Cluster, now: datetime) -> list[Finding]:
         *_conditions(identities, "agent"),
         *check_suspensions(identities),
         *_bypasses(identities),
-        *_history(identities, store_of(own_namespace)),
-        *check_store(environments, store_of(own_namespace)),
         *_accounts(environments),
-        *(
-            Finding(State.CHECK, *each, bypass=True)
-            for each in open_doors(service_accounts or (), environments, namespaces or ())
-        ),
+        *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
     ]
 
@@ -375,22 +373,6 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
             else ""
         )
         yield Finding(State.OK, f"The agents' rights open no direct bypass of Countersign.{more}")
-
-
-def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
-    def reads(sentence: str) -> bool:
-        name, *where = sentence.partition(":")[0].replace(",", " ").split()
-        return name == "CanReadSecrets" and (where == ["everywhere"] or store in where)
-
-    if names := [
-        name_of(each) for each in identities if any(map(reads, items(each, "status", "bypasses")))
-    ]:
-        said = f"agent {listed(names, NAMED)} can read the old values of Secrets in the namespace {store}."
-        yield Finding(
-            State.CHECK,
-            said,
-            f"grant Secrets by Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
-        )
 
 
 def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:

@@ -1,6 +1,6 @@
 """What `doctor` finds in the setup of a cluster: environments, accounts, pods and log collectors."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -42,6 +42,21 @@ class Finding:
     details: tuple[str, ...] = ()
     bypass: bool = False
     """An agent can bypass Countersign this way, or that could not be ruled out. `--strict` fails."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterObjects:
+    """What `doctor` has read, for the checks of features. What it may not list is empty."""
+
+    own_namespace: str
+    environments: Sequence[JsonObject]
+    identities: Sequence[JsonObject]
+    namespaces: Sequence[JsonObject]
+    service_accounts: Sequence[JsonObject]
+
+
+ClusterCheck = Callable[[ClusterObjects], Iterable[Finding]]
+WorkstationCheck = Callable[[], Iterable[Finding]]
 
 
 def check_people(environments: Sequence[JsonObject]) -> Finding:

@@ -6,7 +6,7 @@ import argparse
 import json
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -31,7 +31,6 @@ from countersign.cli.program_name import program
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import agent_name
 from countersign.cli.terminal import Part, Terminal, bold, dim, yellow
-from countersign.features.autorun.tool_identities import overrules_run
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
@@ -54,8 +53,11 @@ _KUBECONFIG_EXAMPLES: Final = """\
 """
 
 
-def run_command(arguments: Sequence[str]) -> int:
-    """The exit status is the child's."""
+def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], bool]) -> int:
+    """The exit status is the child's.
+
+    `overrides_kubeconfig`: whether a program's own settings replace the KUBECONFIG that it gets.
+    """
     own, command = divided(arguments)
     parser = command_parser(
         "run",
@@ -103,6 +105,7 @@ def run_command(arguments: Sequence[str]) -> int:
         new=options.new,
         namespace=options.namespace,
         keep=options.keep,
+        overrides_kubeconfig=overrides_kubeconfig,
     )
 
 
@@ -145,6 +148,7 @@ def run_agent(
     new: bool = False,
     namespace: str = "",
     keep: Sequence[str] = (),
+    overrides_kubeconfig: Callable[[str], bool] = lambda _: False,
 ) -> int:
     """Raises CountersignError before the child is started, never after."""
     path = child_process.program(command[0])
@@ -167,7 +171,7 @@ def run_agent(
                 yellow(said),
                 f" Start {command[0]} first, and in it: {program()} run {agent} -- COMMAND",
             )
-        elif overrules_run(command[0]):
+        elif overrides_kubeconfig(command[0]):
             terminal.say(
                 yellow(
                     f"The settings of {command[0]} win: its commands get the agent and the contexts that autorun has set."

@@ -5,6 +5,7 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.api.types import Mode, ProtectFrom
+from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, State
 from countersign.kube.document import JsonObject, full_name_of, name_of, strings
 from countersign.kube.words import listed
 
@@ -22,6 +23,11 @@ def annotated_role(account: JsonObject) -> str:
         or notes.get("iam.gke.io/gcp-service-account")
         or (client and f"{tenant}/{client}")
     )
+
+
+def check_cloud_accounts(objects: ClusterObjects) -> Iterator[Finding]:
+    for each in open_doors(objects.service_accounts, objects.environments, objects.namespaces):
+        yield Finding(State.CHECK, *each, bypass=True)
 
 
 def open_doors(

@@ -23,12 +23,12 @@ from countersign.decision.open_requests import environments_now, why_not_needed
 from countersign.decision.quorum import Standing, standing
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.volumes.reconciler import KeptDeletions
 from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import JsonObject, items, name_of, text, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.operator.change_request.history_condition import is_promised, store_condition
 from countersign.operator.change_request.impact import ApiImpact
+from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.status import (
     NOT_NEEDED,
     End,
@@ -97,7 +97,7 @@ class Lifecycle:
         *,
         statuses: StatusBoard,
         impact: ApiImpact,
-        kept: KeptDeletions,
+        kept: DataRetainer,
         notices: ApiNotices,
         cleanup: Cleanup,
     ) -> None:

@@ -11,8 +11,8 @@ import httpx
 import pytest
 from starlette.responses import Response
 
-from countersign.cli.commands.doctor import _history
 from countersign.decision.response import Reason
+from countersign.features.undo.cli.doctor import check_secret_readers
 from countersign.features.undo.cli.history_reader import Store
 from countersign.features.undo.history.entry import Entry, Place, parse_entry
 from countersign.features.undo.history.webhook_reconciler import Shown
@@ -230,7 +230,7 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
 
 
 async def test_the_history_answers_only_at_its_whole_path(kept):
-    app = _only_at(Response(status_code=200), kept.recorder.path)
+    app = _only_at(Response(status_code=200), "/history", kept.recorder.path)
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://webhook"
     ) as client:
@@ -247,7 +247,11 @@ def test_doctor_names_the_agents_that_can_read_it():
         {"metadata": {"name": name}, "status": {"bypasses": [f"CanReadSecrets {where}: it may"]}}
         for name, where in places.items()
     ]
-    assert [bool(list(_history([each], STORE))) for each in agents] == [True, True, False]
+    assert [bool(list(check_secret_readers([each], STORE))) for each in agents] == [
+        True,
+        True,
+        False,
+    ]
 
 
 @pytest.mark.parametrize(

@@ -38,6 +38,7 @@ from countersign.http.posts import Reply
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import JsonObject, items, mapping, strings, text, uid_of
 from countersign.kube.errors import UnableError
+from countersign.webhook.dependencies import StoreUnwritableError
 
 _SECONDS: Final = 4.0
 _PAUSE: Final = 0.2
@@ -47,10 +48,6 @@ _READY: Final = (Outcome.APPROVED, Outcome.EXECUTED)
 _MOST_BEHIND: Final = 16
 # Where no environment keeps anything; the record of a signed deletion may say more.
 _AT_LEAST: Final = timedelta(days=1)
-
-
-class StoreUnwritableError(UnableError):
-    """The history takes no entry now."""
 
 
 class Recorder:

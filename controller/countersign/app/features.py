@@ -1,0 +1,139 @@
+"""The optional features, and where each plugs into the core.
+
+This is the only module that names features. Each entry is "module:function", relative to the
+feature's package. It is imported on first use, so a command loads only its own code.
+"""
+
+from collections.abc import Callable, Mapping
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
+
+if TYPE_CHECKING:
+    from countersign.config.settings import Settings
+
+Hook = Literal[
+    "webhook",  # WebhookContext -> WebhookExtension (webhook/extension.py)
+    "operator",  # OperatorContext -> OperatorExtension (operator/extension.py)
+    "web_ui",  # Settings -> exit status: the process of `countersign serve-page`
+    "cluster_check",  # ClusterObjects -> findings for `doctor`
+    "workstation_check",  # () -> findings for `doctor` about this machine
+    "before_command",  # () -> None: may print warnings at a terminal
+    "overrides_kubeconfig",  # program -> whether it ignores the KUBECONFIG that `run` sets
+]
+
+
+class Feature(NamedTuple):
+    """`package`: in `features/`. `completions`: by command, what lists the names that it takes."""
+
+    package: str
+    commands: Mapping[str, str] = {}
+    completions: Mapping[str, str] = {}
+    hooks: Mapping[Hook, str] = {}
+
+    def qualify(self, entry: str) -> str:
+        return f"countersign.features.{self.package}.{entry}"
+
+
+FEATURES: Final = (
+    Feature(
+        "undo",
+        commands={
+            "changes": "cli.changes:changes_command",
+            "undo": "cli.undo:undo_command",
+            "discard": "cli.discard:discard_command",
+        },
+        completions=dict.fromkeys(("undo", "discard"), "cli.completion:list_restorable_names"),
+        hooks={
+            "webhook": "webhook_wiring:extend_webhook",
+            "operator": "operator_wiring:extend_operator",
+            "cluster_check": "cli.doctor:check_history",
+        },
+    ),
+    Feature(
+        "autorun",
+        commands={"autorun": "command:autorun_command", "agent-login": "login:login_command"},
+        hooks={
+            "workstation_check": "doctor:check_coding_tools",
+            "before_command": "startup_warning:warn_of_replaced_credentials",
+            "overrides_kubeconfig": "tool_identities:overrules_run",
+        },
+    ),
+    Feature(
+        "web_ui", commands={"page": "command:page_command"}, hooks={"web_ui": "process:run_page"}
+    ),
+    Feature("notifications", hooks={"operator": "operator_wiring:extend_operator"}),
+    Feature(
+        "cloud",
+        commands={
+            "cloud": "command:cloud_command",
+            "add cloud-account": "add_account:cloud_account_command",
+        },
+        hooks={"cluster_check": "checks:check_cloud_accounts"},
+    ),
+    Feature(
+        "authorizer",
+        hooks={
+            "webhook": "webhook_wiring:extend_webhook",
+            "operator": "operator_wiring:extend_operator",
+        },
+    ),
+    Feature(
+        "posture",
+        commands={"posture": "command:posture_command"},
+        hooks={"operator": "operator_wiring:extend_operator"},
+    ),
+)
+
+
+def list_commands() -> dict[str, str]:
+    """The features' commands, each with its whole "module:function"."""
+    return {
+        name: feature.qualify(entry)
+        for feature in FEATURES
+        for name, entry in feature.commands.items()
+    }
+
+
+def list_completions() -> dict[str, Callable[..., Any]]:
+    return {
+        command: defer_import(feature.qualify(entry))
+        for feature in FEATURES
+        for command, entry in feature.completions.items()
+    }
+
+
+def list_hooks(hook: Hook) -> list[Callable[..., Any]]:
+    """The functions that features provide for this hook, in the order of `FEATURES`."""
+    return [defer_import(each.qualify(each.hooks[hook])) for each in FEATURES if hook in each.hooks]
+
+
+def load_function(entry: str) -> Callable[..., Any]:
+    module, _, name = entry.partition(":")
+    function: Callable[..., Any] = getattr(import_module(module), name)
+    return function
+
+
+def defer_import(entry: str) -> Callable[..., Any]:
+    """A function that imports `entry` only when it is called."""
+    return lambda *arguments: load_function(entry)(*arguments)  # noqa: PLW0108  # imports late
+
+
+def find_missing_features(settings: "Settings") -> list[str]:
+    """One error message for each feature that the settings enable and `FEATURES` lacks.
+
+    A process must not start then: it would allow requests that the feature denies, or leave out
+    what its administrator relies on.
+    """
+    enabled_by = {
+        # Even without the history, a ProtectedEnvironment can ask for its volumes to be retained.
+        "undo": "COUNTERSIGN_HISTORY" if settings.history else "Retention of volumes",
+        "authorizer": settings.authorizer and "COUNTERSIGN_AUTHORIZER",
+        "web_ui": settings.page_host and "COUNTERSIGN_PAGE_HOST",
+        "notifications": any(settings.notifications.glob("[!.]*")) and "COUNTERSIGN_NOTIFICATIONS",
+    }
+    wired = {feature.package for feature in FEATURES}
+    return [
+        f"{setting} needs the feature {package}, which this build lacks. Use the official image, or add the feature to app/features.py."
+        for package, setting in enabled_by.items()
+        if setting and package not in wired
+    ]

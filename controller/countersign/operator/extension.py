@@ -1,0 +1,30 @@
+"""How an optional feature plugs into the operator's process.
+
+A feature provides `extend_operator(OperatorContext, CompiledGuards) -> OperatorExtension`.
+"""
+
+from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from countersign.operator.change_request.retainer import DataRetainer
+from countersign.operator.manager import Reconciler
+from countersign.operator.protection.reconciler import AuthorizerFiles
+from countersign.operator.reports import News
+
+
+@dataclass(frozen=True, slots=True)
+class OperatorExtension:
+    """What a feature adds."""
+
+    before_requests: Sequence[Reconciler] = ()
+    """Run in each round before the status of ChangeRequests is written."""
+    after_requests: Sequence[Reconciler] = ()
+    task: Callable[[], Coroutine[Any, Any, None]] | None = None
+    """Runs while this replica is the leader."""
+    retainer: DataRetainer | None = None
+    authorizer_files: AuthorizerFiles | None = None
+    notify: Callable[[str, News], object] | None = None
+    """Sends a notification about a topic to all recipients."""
+    close: Callable[[], None] | None = None
+    """Called at shutdown."""

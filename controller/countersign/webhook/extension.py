@@ -1,0 +1,43 @@
+"""How an optional feature plugs into the webhook's process."""
+
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
+
+from countersign.config.settings import Settings
+from countersign.decision.request import Request
+from countersign.http.posts import Answer, Counters
+from countersign.kube.api import Api
+from countersign.webhook.dependencies import DeletionRecorder, Outside
+from countersign.webhook.evaluate import Judge
+from countersign.webhook.metrics import PrometheusMetrics
+from countersign.webhook.review import Review
+
+Routes = Mapping[str, tuple[Counters | None, Answer]]
+"""Endpoints for POST requests, by path."""
+
+
+@dataclass(frozen=True, slots=True)
+class WebhookContext:
+    """The core's parts that a feature may use."""
+
+    settings: Settings
+    api: Api
+    outside: Outside
+    judge: Judge
+    review: Review
+    """Decides as /validate does, without any feature."""
+    metrics: PrometheusMetrics
+    log_attempt: Callable[[Request], None]
+    """Writes an agent's request, on which the core does not decide, to the decision log."""
+
+
+@dataclass(frozen=True, slots=True)
+class WebhookExtension:
+    """What a feature adds."""
+
+    routes: Routes = field(default_factory=dict)
+    secret_paths: Mapping[str, Callable[[], str]] = field(default_factory=dict)
+    """By route, the whole path with its secret suffix, at which alone the route answers."""
+    recorder: DeletionRecorder | None = None
+    finish: Callable[[], Awaitable[None]] | None = None
+    """Called at shutdown, after the server has stopped."""
