@@ -12,10 +12,9 @@ from countersign.decision import denial
 from countersign.decision.decide import Permit, Withhold, losses_of
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import Answer, Reason
-from countersign.features.undo.history.recorder import StoreUnwritableError
 from countersign.webhook.annotations import saying, with_context
 from countersign.webhook.denials import build_denial_context, deny_invalid
-from countersign.webhook.dependencies import Outside
+from countersign.webhook.dependencies import Outside, StoreUnwritableError
 from countersign.webhook.evaluate import Judged, must_be_kept
 from countersign.webhook.scale_down import deny_if_scaling_deletes_pvcs
 
