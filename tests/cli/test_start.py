@@ -47,6 +47,7 @@ CLUSTER = (
     "kubernetes",
     "msgspec",
     "prometheus_client",
+    "pydantic_settings",
     "uvicorn",
     "uvloop",
 )

@@ -7,10 +7,12 @@ import logging
 import os
 import sys
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from countersign.app.features import find_missing_features, list_hooks
-from countersign.config.settings import Settings, SettingsError, read
+
+if TYPE_CHECKING:
+    from countersign.config.settings import Settings
 
 _UNUSABLE: Final = 2
 
@@ -47,13 +49,15 @@ def page_command(arguments: Sequence[str]) -> int:
     return status
 
 
-def _settings(name: str, arguments: Sequence[str], *, listen: str) -> Settings | None:
+def _settings(name: str, arguments: Sequence[str], *, listen: str) -> "Settings | None":
     """None if they are wrong; then stderr has the reason. Starts the log as well."""
     argparse.ArgumentParser(
         prog=f"countersign {name}",
         description=f"Run the {name} of a cluster. The chart starts it in a pod, and configures it by COUNTERSIGN_* in the environment.",
         allow_abbrev=False,
     ).parse_args(arguments)
+    from countersign.config.settings import SettingsError, read  # noqa: PLC0415  # `--help` works without the extra `cluster`
+
     try:
         settings = read(os.environ, listen=listen)
     except SettingsError as error:

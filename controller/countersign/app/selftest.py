@@ -22,7 +22,6 @@ from countersign.api.names import API_ROOT, API_VERSION, DEFAULT_ENVIRONMENT
 from countersign.api.types import ProtectedEnvironment, Selector
 from countersign.api.v1alpha1 import parse_environment
 from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, Attempt, AttemptOutcome
-from countersign.config.settings import SettingsError, api_of
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, name_of, parse, text
@@ -83,6 +82,8 @@ async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
     """Run the test with the credentials of the pod, or those in COUNTERSIGN_API_SERVER and similar
     variables. Raises SettingsError and ApiError.
     """
+    from countersign.config.settings import SettingsError, api_of  # noqa: PLC0415  # `--help` works without the extra `cluster`
+
     found = api_of(environment)
     if found is None:
         raise SettingsError(
