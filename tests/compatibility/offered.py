@@ -159,16 +159,8 @@ def _parser(words: list[str]) -> argparse.ArgumentParser:
 
 
 def _variables() -> list[str]:
-    asked: set[str] = set()
-
-    class Environment(dict[str, str]):
-        def get(self, key: str, default: Any = None) -> Any:
-            asked.add(key)
-            return default
-
-    with contextlib.suppress(settings.SettingsError):
-        settings.read(Environment(), listen="*:1")
-    return sorted(name for name in asked if name.startswith("COUNTERSIGN_"))
+    read = [str(field.validation_alias) for field in settings.Settings.model_fields.values()]
+    return sorted([*read, *(f"COUNTERSIGN_{name}" for name in settings._WITHOUT_EFFECT)])
 
 
 def _parts(schema: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:

@@ -73,6 +73,7 @@ def test_every_fault_is_reported_at_once_by_its_variable():
         ("NAMESPACE_OWNERS", "Tenant"),
         ("PROFILE", "Hardened"),
         ("CLIENT_CA", "/etc/ca.crt"),
+        ("CLIENT_CA", "zertifikät"),
         ("CLIENT_CA", "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n"),
         ("MAX_OPEN_REQUESTS", "0"),
         ("MAX_OPEN_REQUESTS", "many"),
@@ -131,4 +132,24 @@ def test_a_variable_without_effect_is_taken_and_named(caplog):
     )
     assert caplog.messages == [
         "COUNTERSIGN_NOTE_EVERY has no effect. Change requests show where the decision log stood."
+    ]
+
+
+def test_only_the_given_environment_is_read(monkeypatch):
+    monkeypatch.setenv("COUNTERSIGN_PROFILE", "hardened")
+    assert read(MINIMAL, listen="0.0.0.0:1").profile is Profile.STANDARD
+
+
+@pytest.mark.parametrize("name", ["HISTORY", "history", "countersign_history"])
+def test_variable_with_another_spelling_is_ignored(name):
+    assert read({**MINIMAL, name: "false"}, listen="0.0.0.0:1").history
+
+
+def test_errors_name_the_variable_its_value_and_the_remedy():
+    with pytest.raises(SettingsError) as raised:
+        read({"COUNTERSIGN_HISTORY": "1", "COUNTERSIGN_API_SERVER": ""}, listen="0.0.0.0:1")
+    assert str(raised.value).splitlines() == [
+        "Invalid environment variables:",
+        "COUNTERSIGN_API_SERVER is not set.",
+        "COUNTERSIGN_HISTORY='1': give true or false.",
     ]

@@ -6,12 +6,20 @@ It reports all faults together.
 import logging
 import re
 import ssl
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping
 from datetime import timedelta
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Annotated, Final
 from urllib.parse import urlsplit
+
+from pydantic import Field, PlainValidator, ValidationError, ValidationInfo, field_validator
+from pydantic_core import ErrorDetails, PydanticCustomError
+from pydantic_settings import (
+    BaseSettings,
+    EnvSettingsSource,
+    PydanticBaseSettingsSource,
+    SettingsConfigDict,
+)
 
 from countersign.api.types import Profile
 from countersign.decision.passkeys import Page
@@ -33,177 +41,9 @@ _WITHOUT_EFFECT: Final = {
 
 _log: Final = logging.getLogger(__name__)
 
-T = TypeVar("T")
-
 
 class SettingsError(CountersignError):
     """One line for each fault in the environment."""
-
-
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """The environment variables COUNTERSIGN_*. `read` has their defaults."""
-
-    api_server: str
-    api_ca_file: Path
-    token_file: Path
-    namespace: str
-    """Countersign's own."""
-    cluster_name: str
-    """Empty: the cluster is named after the UID of its namespace kube-system."""
-    listen_host: str
-    listen_port: int
-    webhook_url: str
-    """Empty: the API server calls the Service."""
-    request_ttl: timedelta
-    """How long people can sign a change request."""
-    cool_off: timedelta
-    """How long the same change is refused after a rejection."""
-    keep_ended: timedelta
-    """How long ended change requests stay."""
-    max_open_requests: int
-    """For one requester."""
-    client_authorities: str
-    """Who signs the API server's client certificate (PEM). Needs `client_names`."""
-    client_names: tuple[str, ...]
-    """The common names that this certificate may have."""
-    own_certificate: bool
-    """Whether the operator fills the Secret of the webhook's certificate."""
-    certificate_every: timedelta
-    """How often the webhook reads that Secret."""
-    stale_after: timedelta
-    """How long a watch may be silent before its cache counts as too old."""
-    drain: timedelta
-    """How long a server still answers after SIGTERM."""
-    namespace_owners: tuple[str, ...]
-    """The kinds that may own namespaces, as `group/Kind`."""
-    profile: Profile
-    authorizer: bool
-    """Whether the API server may ask us about accesses."""
-    authorizer_folder: str
-    """Where the API server finds the authorizer's files, on its own host."""
-    policy_jail: bool
-    split_webhooks: bool
-    lockdown_after_tampering: bool
-    glass_ahead: timedelta
-    """How long in advance people must announce that they break the glass."""
-    history: bool
-    history_secrets: bool
-    history_mib: int
-    notifications: Path
-    """The folder of people's addresses, with one file for each name."""
-    replica: str
-    log_level: str
-    page_host: str
-    """Empty without a page."""
-    page_keys_last: timedelta
-    """The longest time for which people register a passkey."""
-    page_local: tuple[str, int]
-    """Where the page listens for `kubectl port-forward`: the pod's loopback address."""
-
-    @property
-    def page(self) -> Page | None:
-        """The page on which people sign with passkeys."""
-        if not self.page_host:
-            return None
-        return Page(
-            self.page_host,
-            f"system:serviceaccount:{self.namespace}:countersign-page",
-            self.page_keys_last,
-        )
-
-    @property
-    def webhook_host(self) -> str:
-        """The host name of the webhook, which its certificate must be valid for."""
-        return urlsplit(self.webhook_url).hostname or f"countersign-webhook.{self.namespace}.svc"
-
-
-def read(environment: Mapping[str, str], *, listen: str) -> Settings:
-    """Read `COUNTERSIGN_*`; `listen` is the default HOST:PORT. Raises SettingsError that names
-    every fault.
-    """
-    faults: list[str] = []
-
-    def value(name: str, default: str | None, parse: Callable[[str], T]) -> T | None:
-        text = environment.get(f"COUNTERSIGN_{name}") or default
-        if text is None:
-            faults.append(f"COUNTERSIGN_{name} is not set.")
-            return None
-        try:
-            return parse(text)
-        except ValueError as error:
-            faults.append(f"COUNTERSIGN_{name}={text!r}: {error}.")
-            return None
-
-    for name, instead in _WITHOUT_EFFECT.items():
-        if environment.get(f"COUNTERSIGN_{name}"):
-            _log.warning("COUNTERSIGN_%s has no effect. %s", name, instead)
-    in_cluster = _in_cluster(environment)
-    listening = value("LISTEN", listen, _listen) or ("", 0)
-    if listening[0] == "*":
-        listening = (_all_addresses(environment), listening[1])
-    parts = {
-        "api_server": value("API_SERVER", in_cluster, _https),
-        "api_ca_file": value("API_CA_FILE", str(_ACCOUNT / "ca.crt"), Path),
-        "token_file": value("TOKEN_FILE", str(_ACCOUNT / "token"), Path),
-        "namespace": value("NAMESPACE", "countersign", _dns_label),
-        "cluster_name": value("CLUSTER_NAME", "", _cluster_name),
-        "webhook_url": value("WEBHOOK_URL", "", lambda text: _https(text) if text else ""),
-        "request_ttl": value("REQUEST_TTL", "24h", _positive),
-        "cool_off": value("COOL_OFF", "1h", parse_duration),
-        "keep_ended": value("KEEP_ENDED", "7d", parse_duration),
-        "max_open_requests": value("MAX_OPEN_REQUESTS", "100", _count),
-        "client_authorities": value("CLIENT_CA", "", _authorities),
-        "client_names": value("CLIENT_NAMES", "", _names),
-        "own_certificate": value("OWN_CERTIFICATE", "true", _switch),
-        "certificate_every": value("CERTIFICATE_EVERY", "10s", _positive),
-        "stale_after": value("STALE_AFTER", "60s", _positive),
-        "drain": value("DRAIN", "10s", parse_duration),
-        "namespace_owners": value("NAMESPACE_OWNERS", "", _owners),
-        "profile": value("PROFILE", Profile.STANDARD, _profile),
-        "authorizer": value("AUTHORIZER", "false", _switch),
-        "authorizer_folder": value("AUTHORIZER_FOLDER", "/etc/kubernetes/countersign", _folder),
-        "policy_jail": value("POLICY_JAIL", "false", _switch),
-        "split_webhooks": value("SPLIT_WEBHOOKS", "false", _switch),
-        "lockdown_after_tampering": value("LOCKDOWN_AFTER_TAMPERING", "false", _switch),
-        "glass_ahead": value("GLASS_AHEAD", "5m", _positive),
-        "history": value("HISTORY", "true", _switch),
-        "history_secrets": value("HISTORY_SECRETS", "true", _switch),
-        "history_mib": value("HISTORY_MIB", "128", _count),
-        "notifications": value("NOTIFICATIONS", "/etc/countersign/notifications", Path),
-        "replica": value("REPLICA", environment.get("HOSTNAME") or "local", str),
-        "log_level": value("LOG_LEVEL", "info", _level),
-        "page_host": value("PAGE_HOST", "", _host),
-        "page_local": value("PAGE_LOCAL", "127.0.0.1:8081", _listen),
-        "page_keys_last": value("PAGE_KEYS_LAST", "90d", _positive),
-    }
-    if bool(parts["client_authorities"]) != bool(parts["client_names"]):
-        faults.append(
-            "COUNTERSIGN_CLIENT_CA and COUNTERSIGN_CLIENT_NAMES go together: an authority signs for others than the API server, too."
-        )
-    if faults:
-        raise SettingsError("\n".join(["Invalid environment variables:", *faults]))
-    return Settings(**parts, listen_host=listening[0], listen_port=listening[1])  # type: ignore[arg-type]  # no None is left: faults is empty
-
-
-def api_of(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
-    """The API server, its CA and the token, where they are configured or it is a pod's environment.
-
-    Raises SettingsError.
-    """
-    server = environment.get("COUNTERSIGN_API_SERVER") or _in_cluster(environment)
-    if server is None:
-        return None
-    try:
-        server = _https(server)
-    except ValueError as error:
-        raise SettingsError(f"COUNTERSIGN_API_SERVER={server!r}: {error}.") from error
-    ca_file = environment.get("COUNTERSIGN_API_CA_FILE") or str(_ACCOUNT / "ca.crt")
-    return (
-        server,
-        Path(ca_file),
-        Path(environment.get("COUNTERSIGN_TOKEN_FILE") or str(_ACCOUNT / "token")),
-    )
 
 
 def _in_cluster(environment: Mapping[str, str]) -> str | None:
@@ -221,11 +61,6 @@ def _https(text: str) -> str:
     if parts.scheme != "https" or not parts.hostname or parts.username:
         raise ValueError("give an https:// URL without user information")
     return text.rstrip("/")
-
-
-def _all_addresses(environment: Mapping[str, str]) -> str:
-    """An address of the pod's own IP family."""
-    return "::" if ":" in environment.get("COUNTERSIGN_POD_IP", "") else "0.0.0.0"  # noqa: S104  # a pod is reached at its own address
 
 
 def _listen(text: str) -> tuple[str, int]:
@@ -297,7 +132,7 @@ def _authorities(text: str) -> str:
     if text:
         try:
             ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_verify_locations(cadata=text)
-        except (ssl.SSLError, ValueError) as error:
+        except (ssl.SSLError, ValueError, TypeError) as error:  # TypeError: it is not ASCII
             raise ValueError("give certificates in PEM") from error
     return text
 
@@ -316,3 +151,186 @@ def _level(text: str) -> str:
     if text.lower() not in _LEVELS:
         raise ValueError(f"give one of {', '.join(_LEVELS)}")
     return text.lower()
+
+
+_Duration = Annotated[timedelta, PlainValidator(parse_duration)]
+_PositiveDuration = Annotated[timedelta, PlainValidator(_positive)]
+_Count = Annotated[int, PlainValidator(_count)]
+_Switch = Annotated[bool, PlainValidator(_switch)]
+_Address = Annotated[tuple[str, int], PlainValidator(_listen)]
+_HttpsUrl = Annotated[str, PlainValidator(_https)]
+
+
+class Settings(BaseSettings):
+    """Each field is read from the environment variable COUNTERSIGN_<FIELD>. Create it with `read`."""
+
+    model_config = SettingsConfigDict(
+        alias_generator=lambda field: f"COUNTERSIGN_{field.upper()}",
+        case_sensitive=True,
+        enable_decoding=False,  # lists are separated by commas, not written as JSON
+        frozen=True,
+        validate_default=False,
+    )
+
+    listen: _Address
+    """The host `*` stands for all addresses of the pod's IP family."""
+    pod_ip: str = ""
+    api_server: _HttpsUrl
+    api_ca_file: Path = _ACCOUNT / "ca.crt"
+    token_file: Path = _ACCOUNT / "token"
+    namespace: Annotated[str, PlainValidator(_dns_label)] = "countersign"
+    """The namespace that Countersign is installed in."""
+    cluster_name: Annotated[str, PlainValidator(_cluster_name)] = ""
+    """If empty, the cluster is named after the UID of its namespace kube-system."""
+    webhook_url: _HttpsUrl = ""
+    """If empty, the API server calls the webhook's Service."""
+    request_ttl: _PositiveDuration = timedelta(hours=24)
+    """How long reviewers can approve a change request."""
+    cool_off: _Duration = timedelta(hours=1)
+    """How long the same change is denied after a rejection."""
+    keep_ended: _Duration = timedelta(days=7)
+    """How long an ended change request stays before the operator deletes it."""
+    max_open_requests: _Count = 100
+    """The limit of pending change requests for each requester."""
+    client_authorities: Annotated[str, PlainValidator(_authorities)] = Field(
+        default="", validation_alias="COUNTERSIGN_CLIENT_CA"
+    )
+    """The CAs that sign the API server's client certificate, in PEM. Requires `client_names`."""
+    client_names: Annotated[tuple[str, ...], PlainValidator(_names)] = Field(
+        default="", validate_default=True
+    )
+    """The common names that the API server's client certificate may have."""
+    own_certificate: _Switch = True
+    """Whether the operator issues the webhook's certificate."""
+    certificate_every: _PositiveDuration = timedelta(seconds=10)
+    """How often the webhook reloads its certificate from the Secret."""
+    stale_after: _PositiveDuration = timedelta(seconds=60)
+    """How long a watch may be silent before its cache counts as stale."""
+    drain: _Duration = timedelta(seconds=10)
+    """How long a server still answers after SIGTERM."""
+    namespace_owners: Annotated[tuple[str, ...], PlainValidator(_owners)] = ()
+    """The kinds that may own namespaces, as `group/Kind`."""
+    profile: Annotated[Profile, PlainValidator(_profile)] = Profile.STANDARD
+    authorizer: _Switch = False
+    """Whether the webhook answers the API server's SubjectAccessReviews."""
+    authorizer_folder: Annotated[str, PlainValidator(_folder)] = "/etc/kubernetes/countersign"
+    """Where the API server finds the authorizer's files, on its own host."""
+    policy_jail: _Switch = False
+    split_webhooks: _Switch = False
+    lockdown_after_tampering: _Switch = False
+    glass_ahead: _PositiveDuration = timedelta(minutes=5)
+    """How long in advance a break-glass must be announced."""
+    history: _Switch = True
+    history_secrets: _Switch = True
+    history_mib: _Count = 128
+    notifications: Path = Path("/etc/countersign/notifications")
+    """The folder with the recipients' notification URLs, one file for each recipient."""
+    replica: str = "local"
+    log_level: Annotated[str, PlainValidator(_level)] = "info"
+    page_host: Annotated[str, PlainValidator(_host)] = ""
+    """The host name of the web UI; empty if the web UI is off."""
+    page_local: _Address = ("127.0.0.1", 8081)
+    """Where the web UI listens for `kubectl port-forward`: the pod's loopback address."""
+    page_keys_last: _PositiveDuration = timedelta(days=90)
+    """The longest time for which a passkey can be registered."""
+
+    @classmethod
+    def settings_customise_sources(
+        cls,
+        settings_cls: type[BaseSettings],  # noqa: ARG003  # the library passes these by name
+        init_settings: PydanticBaseSettingsSource,
+        env_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
+        dotenv_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
+        file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # as above
+    ) -> tuple[PydanticBaseSettingsSource, ...]:
+        """The environment is an argument of `read`, so no other source may add to it."""
+        return (init_settings,)
+
+    @field_validator("client_names")
+    @classmethod
+    def _check_client_pair(cls, names: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+        if bool(info.data.get("client_authorities", names)) != bool(names):
+            raise PydanticCustomError(
+                "unpaired",
+                "COUNTERSIGN_CLIENT_CA and COUNTERSIGN_CLIENT_NAMES go together: an authority signs for others than the API server, too.",
+            )
+        return names
+
+    @property
+    def listen_host(self) -> str:
+        if self.listen[0] != "*":
+            return self.listen[0]
+        return "::" if ":" in self.pod_ip else "0.0.0.0"  # noqa: S104  # clients connect to the pod's own address
+
+    @property
+    def listen_port(self) -> int:
+        return self.listen[1]
+
+    @property
+    def page(self) -> Page | None:
+        """The page on which people sign with passkeys."""
+        if not self.page_host:
+            return None
+        return Page(
+            self.page_host,
+            f"system:serviceaccount:{self.namespace}:countersign-page",
+            self.page_keys_last,
+        )
+
+    @property
+    def webhook_host(self) -> str:
+        """The host name of the webhook, which its certificate must be valid for."""
+        return urlsplit(self.webhook_url).hostname or f"countersign-webhook.{self.namespace}.svc"
+
+
+def read(environment: Mapping[str, str], *, listen: str) -> Settings:
+    """Read `COUNTERSIGN_*`; `listen` is the default HOST:PORT. Raises SettingsError that names
+    every fault.
+    """
+    for name, instead in _WITHOUT_EFFECT.items():
+        if environment.get(f"COUNTERSIGN_{name}"):
+            _log.warning("COUNTERSIGN_%s has no effect. %s", name, instead)
+    defaults = {
+        "COUNTERSIGN_LISTEN": listen,
+        "COUNTERSIGN_API_SERVER": _in_cluster(environment),
+        "COUNTERSIGN_REPLICA": environment.get("HOSTNAME") or None,
+    }
+    source = EnvSettingsSource(Settings)
+    # An empty variable counts as unset.
+    source.env_vars = defaults | {name: value for name, value in environment.items() if value}
+    try:
+        return Settings(**source())
+    except ValidationError as error:
+        lines = ["Invalid environment variables:", *map(_describe_error, error.errors())]
+        raise SettingsError("\n".join(lines)) from error
+
+
+def _describe_error(error: ErrorDetails) -> str:
+    variable = error["loc"][0]
+    match error["type"]:
+        case "missing":
+            return f"{variable} is not set."
+        case "value_error":
+            return f"{variable}={error['input']!r}: {error['ctx']['error']}."
+        case _:
+            return error["msg"]
+
+
+def api_of(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
+    """The API server, its CA and the token, where they are configured or it is a pod's environment.
+
+    Raises SettingsError.
+    """
+    server = environment.get("COUNTERSIGN_API_SERVER") or _in_cluster(environment)
+    if server is None:
+        return None
+    try:
+        server = _https(server)
+    except ValueError as error:
+        raise SettingsError(f"COUNTERSIGN_API_SERVER={server!r}: {error}.") from error
+    ca_file = environment.get("COUNTERSIGN_API_CA_FILE") or str(_ACCOUNT / "ca.crt")
+    return (
+        server,
+        Path(ca_file),
+        Path(environment.get("COUNTERSIGN_TOKEN_FILE") or str(_ACCOUNT / "token")),
+    )
