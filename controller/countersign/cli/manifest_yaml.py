@@ -46,6 +46,8 @@ def _scalar(value: Any) -> str:
     """Text in JSON's quotes is YAML too, once what nobody sees is escaped in YAML's way."""
     if isinstance(value, str) and _PLAIN.fullmatch(value) and value.lower() not in _OTHER_THAN_TEXT:
         return value
+    if isinstance(value, float):  # YAML 1.1 reads 5e-05 as a string, and 5.0e-05 as a number
+        return re.sub(r"^(-?\d+)e", r"\1.0e", json.dumps(value))
     return "".join(
         char if char.isprintable() else f"\\U{ord(char):08x}"
         for char in json.dumps(value, ensure_ascii=False)

@@ -1,0 +1,24 @@
+"""The flag `-o json|yaml`, which prints a command's result for programs."""
+
+import argparse
+import json
+from typing import Final
+
+from countersign.cli.manifest_yaml import to_yaml
+from countersign.cli.terminal import write_document
+
+FORMATS: Final = ("json", "yaml")
+
+
+def add_output_flag(parser: argparse.ArgumentParser, what: str) -> None:
+    """Add `-o`. `what` completes its help, such as "the findings"."""
+    parser.add_argument(
+        "-o", "--output", choices=FORMATS, type=str.lower, help=f"print {what} as JSON or YAML"
+    )
+
+
+def print_document(document: object, output_format: str) -> None:
+    """Write the document to stdout in one of `FORMATS`."""
+    as_json = json.dumps(document, indent=2) + "\n"
+    # Converting through JSON guarantees that both formats contain the same data.
+    write_document(as_json if output_format == "json" else to_yaml([json.loads(as_json)]))
