@@ -35,7 +35,9 @@ def test_the_overview_loads_no_command():
     last = subprocess.run(
         [sys.executable, "-c", script], check=True, capture_output=True, text=True
     ).stdout.splitlines()[-1]
-    assert [name for name in last.split() if name in ("argparse", "countersign.cli", *SLOW)] == []
+    assert [
+        name for name in last.split() if name in ("argparse", "countersign.cli.commands", *SLOW)
+    ] == []
 
 
 CLUSTER = (

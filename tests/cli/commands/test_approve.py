@@ -83,7 +83,7 @@ def test_a_definition_takes_its_objects_along_uncounted():
 _PROGRAM = """
 import sys
 from countersign.__main__ import main
-from countersign.cli import verdict
+from countersign.cli.commands import approve as verdict
 from tests.support.objects import change_request
 from tests.support.signing_desk import Desk
 

@@ -570,7 +570,6 @@ def test_it_ends_with_a_summary_and_strict_fails_on_a_bypass(
     monkeypatch, capsys, there, codes, summary
 ):
     monkeypatch.setattr(doctor, "examine", lambda *_: examine(there, NOW))
-    monkeypatch.setattr(doctor, "coverage", lambda: ())
     assert [doctor.doctor_command(flags) for flags in ([], ["--strict"])] == codes
     last = capsys.readouterr().out.splitlines()[-1]
     assert last.startswith("Summary: ")
