@@ -1,37 +1,16 @@
-"""`status.kept`: its sentences are those that released plugins parse."""
+"""The retention that the operator writes into a change request."""
 
 from dataclasses import replace
-from datetime import date
 
 import pytest
 
-from countersign.api.retention import Retention, parse_retention, released_at, restored_at
+from countersign.api.sentences import parse_retention
+from countersign.api.status import read_retention
 from tests.features.undo.volumes._retaining import disk, see
 from tests.support.operator import Operator
 from tests.support.replicas import Story
 
 ALL = "every object in it, with Secrets"
-
-
-@pytest.mark.parametrize(
-    ("retention", "sentence"),
-    [
-        (Retention(), ""),
-        (Retention(lost=(ALL,)), f"Lost for good: {ALL}."),
-        (
-            Retention(span="7d", volumes="1 volume, 50 GiB", objects=f"{ALL} (not counted)"),
-            f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL} (not counted).",
-        ),
-        (
-            Retention(until=date(2026, 11, 29), objects="a copy of it", lost=("a", "b")),
-            "Kept until 2026-11-29: a copy of it. Lost for good: a; b.",
-        ),
-        (restored_at("2026-11-22T12:00:00Z"), "Brought back at 2026-11-22T12:00:00Z."),
-        (released_at("2026-11-22T12:00:00Z"), "No longer kept since 2026-11-22T12:00:00Z."),
-    ],
-)
-def test_round_trip(retention, sentence):
-    assert (retention.render(), parse_retention(sentence)) == (sentence, retention)
 
 
 def test_a_loss_is_still_named_after_a_claim_has_been_bound():
@@ -42,5 +21,24 @@ def test_a_loss_is_still_named_after_a_claim_has_been_bound():
     assert see(operator)["kept"] == f"Lost for good: {ALL}."
     disk(story.world)
     story.sign(story.world.requests()[0].meta.name, "bob")
-    kept = parse_retention(see(operator)["kept"])
+    kept = read_retention(see(operator))
     assert (kept.volumes, kept.lost) == ("1 volume, 50 GiB", (ALL,))
+
+
+@pytest.mark.parametrize("records", [True, False])
+@pytest.mark.parametrize("duration", ["168h", "0s"])
+def test_the_fields_and_the_sentence_agree_before_and_after_approval(records, duration):
+    story = Story()
+    story.change("protectedenvironments", "default", keepDeleted=duration)
+    operator = Operator(story.world)
+    operator.keeping._history = replace(operator.keeping._history, keeps=records)
+    disk(story.world)
+    story.delete()
+    pending = see(operator)
+    story.sign(story.world.requests()[0].meta.name, "bob")
+    for status in (pending, see(operator)):
+        assert (status["retention"]["volumeCount"], status["retention"]["volumeSize"]) == (
+            1,
+            "50 GiB",
+        )
+        assert read_retention(status) == parse_retention(status["kept"])

@@ -6,17 +6,18 @@ webhook, RBAC can grant it without the spec, and earlier versions ignore it.
 An annotation ends it, since an approval cannot cover a status.
 """
 
-import re
 from typing import TYPE_CHECKING, Final
 
+from countersign.api import sentences
 from countersign.api.names import GROUP
+from countersign.api.status import read_condition
 from countersign.kube.document import JsonObject, text
 from countersign.kube.times import render_time
 
 if TYPE_CHECKING:  # reviewers' commands start faster without dataclasses
     from countersign.api.types import Suspension
 
-POLICY: Final = "countersign-suspended"
+POLICY: Final = sentences.SUSPENSION_POLICY
 
 ANNOTATION_RESUMED: Final = f"suspension.{GROUP}/resumed"
 """On an AgentIdentity: the ID of the suspension that has ended.
@@ -31,10 +32,6 @@ REQUEST_CONDITION: Final = "AgentSuspended"
 
 MAX_REASON: Final = 256
 
-_PROOF: Final = re.compile(
-    rf"\"([^\"]+)\" is forbidden: ValidatingAdmissionPolicy '{POLICY}' .*?: The suspension (\S+) is in force"
-)
-
 
 def is_suspended(identity: JsonObject) -> bool:
     written = text(identity, "status", "suspension", "id")
@@ -48,14 +45,10 @@ def describe(suspension: "Suspension") -> str:
     return " ".join("".join(char if char.isprintable() else " " for char in words).split())
 
 
-def proof_message(suspension: "Suspension") -> str:
-    """The policy's answer to a dry run on the status of a suspended identity.
-
-    Only an API server that has loaded the policy with this suspension gives it.
-    """
-    return f"The suspension {suspension.id} is in force."
-
-
-def proofs_in(errors: str) -> dict[str, str]:
-    """The suspension's ID for each identity, from the API server's answers to such dry runs."""
-    return dict(_PROOF.findall(errors))
+def is_suspension_enforced(status: JsonObject, suspension: "Suspension") -> bool:
+    """Whether the operator's latest dry run has proven this suspension."""
+    condition = read_condition(status, CONDITION)
+    return condition.status == "True" and (
+        text(status, "enforcedSuspension") == suspension.id
+        or sentences.mentions_suspension(condition.message, describe(suspension))
+    )

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.names import ANNOTATION_REASON, GROUP, MANUAL
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import ChangeRequest, Lockdown, Target
@@ -122,7 +123,7 @@ def pending(
             return _refusal(
                 Reason.PENDING,
                 causes,
-                f"WAITING FOR A PERSON'S TOUCH: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no other route. {case.undone}.",
+                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no other route. {case.undone}.",
                 f"If you are {state.tally.confirmer}, read what would be lost, and touch your key: kubectl countersign confirm {name}",
                 f"Once you have confirmed it (until {_minute(request.expires_at)}), send this same request again.{next_time}",
             )
@@ -188,7 +189,7 @@ def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) 
     It needs some seconds.
     """
     name = request.meta.name if request else ""
-    state = f"SIGNED, BUT NOT KEPT YET: {name}" if name else "NOT KEPT YET"
+    state = f"{sentences.AWAITS_RETENTION}: {name}" if name else "NOT KEPT YET"
     return _refusal(
         Reason.NOT_KEPT,
         _causes("NotKept", name, human=False),
@@ -294,7 +295,7 @@ def no_target(case: Case) -> Answer:
     )
 
 
-def invalid(sentences: tuple[str, ...], fault: str = "Invalid", signature: str = "") -> Answer:
+def invalid(errors: tuple[str, ...], fault: str = "Invalid", signature: str = "") -> Answer:
     """The refusal of an invalid object of ours.
 
     People write these by hand or with tools that show the error, so it needs no extra warning.
@@ -304,7 +305,7 @@ def invalid(sentences: tuple[str, ...], fault: str = "Invalid", signature: str =
         allowed=False,
         reason=Reason.INVALID,
         code=422 if fault == "Invalid" else 403,
-        message=" ".join(sentences),
+        message=" ".join(errors),
         causes=causes if signature else causes[:-1],
     )
 
@@ -318,7 +319,7 @@ def unable(sentence: str) -> Answer:
 
     This answer has its own first words, so that an outage never looks like a policy.
     """
-    text = f"COUNTERSIGN COULD NOT DECIDE, so this request changed nothing: {sentence} Retry; if it persists, tell the platform team."
+    text = f"{sentences.UNDECIDED}, so this request changed nothing: {sentence} Retry; if it persists, tell the platform team."
     return _refusal(Reason.UNABLE, (("outcome", "Unable"),), text, code=503)
 
 

@@ -8,20 +8,21 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.names import API_ROOT, GROUP, VERSION
 from countersign.api.outcomes import Outcome
+from countersign.api.status import read_condition, read_conditions, read_progress
+from countersign.api.status_types import StatusCondition
 from countersign.api.suspension import (
     CONDITION,
     POLICY,
     REQUEST_CONDITION,
     describe,
-    proofs_in,
 )
 from countersign.api.types import AgentIdentity, Meta, Suspension, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import ApiError, Clock, NotFoundError
-from countersign.kube.document import JsonObject, items, text
 from countersign.kube.times import render_time
 from countersign.kube.words import listed
 from countersign.operator.events import ApiNotices
@@ -36,7 +37,7 @@ PATIENCE: Final = 10.0
 """Seconds for which the API server may need to load the policy. After them, it is a fault."""
 
 _IDENTITIES: Final = "agentidentities"
-_OPEN: Final = ("", Outcome.PENDING.value, Outcome.APPROVED.value)
+_OPEN: Final = (None, Outcome.PENDING, Outcome.APPROVED)
 _NAMED: Final = 10
 
 
@@ -106,7 +107,7 @@ class Suspensions:
             for name, each in snapshot.identities.items()
             if each.suspension
             or each.ended_suspension
-            or ((self._seen is None or name in self._seen) and self._condition(each.meta))
+            or ((self._seen is None or name in self._seen) and self._condition(each.meta).status)
         ]
         self._seen = {*(self._seen or ()), *(each.meta.name for each in found)}
         self._seen &= snapshot.identities.keys()
@@ -115,11 +116,8 @@ class Suspensions:
     def _is_late(self, since: float) -> bool:
         return self._clock.monotonic() - since >= PATIENCE
 
-    def _condition(self, meta: Meta) -> JsonObject:
-        status = self._statuses.current(_IDENTITIES, meta.name, meta.uid)
-        return next(
-            (each for each in items(status, "conditions") if text(each, "type") == CONDITION), {}
-        )
+    def _condition(self, meta: Meta) -> StatusCondition:
+        return read_condition(self._statuses.current(_IDENTITIES, meta.name, meta.uid), CONDITION)
 
     async def _is_loaded(self, identity: AgentIdentity, suspension: Suspension) -> bool:
         """Whether the API server enforces this suspension. Raises ApiError."""
@@ -129,7 +127,7 @@ class Suspensions:
         except NotFoundError:
             return False
         except ApiError as error:
-            if not (proofs := proofs_in(str(error))):
+            if not (proofs := sentences.parse_suspension_proofs(str(error))):
                 raise
             return proofs.get(name) == suspension.id
         return False
@@ -139,9 +137,9 @@ class Suspensions:
         if identity.suspension is not None:
             await self._report(identity, _in_force(identity.suspension), cluster)
             return
-        ended, was_reported = identity.ended_suspension, bool(self._condition(identity.meta))
+        ended, was_reported = identity.ended_suspension, bool(self._condition(identity.meta).status)
         # Without a suspension, the condition is left from before a rollback.
-        fields = {"suspension": None} if ended else {}
+        fields = {"enforcedSuspension": None, **({"suspension": None} if ended else {})}
         report = Report(_IDENTITIES, identity.meta, (), fields, removed=(CONDITION,))
         if await self._statuses.report(report) and ended:
             if not was_reported:
@@ -151,8 +149,9 @@ class Suspensions:
 
     async def _report(self, identity: AgentIdentity, condition: Condition, cluster: str) -> None:
         assert identity.suspension is not None
-        is_new = text(self._condition(identity.meta), "message") != condition.message
-        report = Report(_IDENTITIES, identity.meta, (condition,))
+        is_new = self._condition(identity.meta).message != condition.message
+        enforced = identity.suspension.id if condition.holds else None
+        report = Report(_IDENTITIES, identity.meta, (condition,), {"enforcedSuspension": enforced})
         if await self._statuses.report(report) and is_new:
             await self._announce(
                 identity, identity.suspension, condition.reason, condition.message, cluster
@@ -202,17 +201,15 @@ class Suspensions:
                 continue
             meta = request.meta
             status = self._statuses.current("changerequests", meta.name, meta.uid)
-            is_marked = any(
-                text(each, "type") == REQUEST_CONDITION for each in items(status, "conditions")
-            )
-            wanted = _for_reviewers(agents) if text(status, "outcome") in _OPEN else ()
+            is_marked = REQUEST_CONDITION in read_conditions(status)
+            wanted = _for_reviewers(agents) if read_progress(status).outcome in _OPEN else ()
             if wanted or is_marked:
                 removed = () if wanted else (REQUEST_CONDITION,)
                 await self._statuses.report(Report("changerequests", meta, wanted, removed=removed))
 
 
 def _in_force(suspension: Suspension) -> Condition:
-    message = f"Suspended {describe(suspension)}. The API server denies its writes."
+    message = sentences.render_enforced_suspension(describe(suspension))
     return Condition(CONDITION, holds=True, reason="Suspended", message=message)
 
 

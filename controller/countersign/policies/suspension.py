@@ -7,8 +7,9 @@ ignores environments, their modes and approvals.
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.names import GROUP
-from countersign.api.suspension import POLICY, describe, proof_message
+from countersign.api.suspension import POLICY, describe
 from countersign.api.types import AgentIdentity, Suspension
 from countersign.kube.cel import every, literal, literals, negated, some
 from countersign.kube.document import Json
@@ -85,10 +86,10 @@ def _validations(suspension: Suspension, agents: Sequence[AgentIdentity]) -> Ite
         named = f"{optional_name()} in {literals(names)}"
         yield _denial(
             every(shard.only, "!variables.renews"),
-            f"AGENT SUSPENDED {describe(suspension)}. Nothing was changed. You can still read. "
+            f"{sentences.AGENT_SUSPENDED} {describe(suspension)}. Nothing was changed. You can still read. "
             "Stop your task, do not retry or look for another way, and tell the person you work for.",
         )
-        yield _denial(every(_PROBE, named), proof_message(suspension))
+        yield _denial(every(_PROBE, named), sentences.render_suspension_proof(suspension.id))
         yield _denial(
             every(_RELEASES, named),
             "This agent is suspended, and could write again without its AgentIdentity or one of its subjects. "

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from countersign.api import sentences
+from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity, Profile, Subject, SubjectKind
 from countersign.decision.identify import SERVICE_ACCOUNT, matches, means
 from countersign.decision.request import UserInfo
@@ -61,11 +63,24 @@ class OpenBypass:
     """The binding. Empty if another authorizer allows it."""
     asks: tuple[RbacRequest, ...] = ()
     """The question that decides it."""
+    namespaces: tuple[str, ...] = ()
+    """The namespaces in which roles grant it."""
+
+    @property
+    def report(self) -> ReportedBypass:
+        by = listed(self.by, _NAMED) or sentences.OTHER_AUTHORIZER
+        return ReportedBypass(
+            self.bypass.name,
+            f"{self.bypass.name} {self.where}: it may {self.bypass.lets}. Granted by {by}.",
+            f"{self.bypass.remedy}.",
+            is_cluster_wide=self.where == sentences.EVERYWHERE,
+            namespaces=self.namespaces,
+            is_granted_by_rbac=bool(self.by),
+        )
 
     @property
     def sentence(self) -> str:
-        by = listed(self.by, _NAMED) or "another authorizer than RBAC"
-        return f"{self.bypass.name} {self.where}: it may {self.bypass.lets}. Granted by {by}. Remedy: {self.bypass.remedy}."
+        return sentences.render_bypass(self.report)
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,9 +218,10 @@ def _opening(
             _where([reach for reach, _ in found]),
             tuple(dict.fromkeys(str(reach.binding) for reach, _ in found)),
             asks,
+            tuple(sorted({reach.namespace for reach, _ in found if reach.namespace})),
         )
     allowed = tuple(probe for probe in _probes(bypass) if bypass.direct and answers.get(probe))
-    return OpenBypass(bypass, "everywhere", asks=allowed) if allowed else None
+    return OpenBypass(bypass, sentences.EVERYWHERE, asks=allowed) if allowed else None
 
 
 def _probes(bypass: Bypass) -> Iterable[RbacRequest]:
@@ -277,7 +293,7 @@ def _is_agent(identity: AgentIdentity, namespace: str, name: str) -> bool:
 
 def _where(found: Sequence[Reach]) -> str:
     if any(not reach.namespace and not reach.names for reach in found):
-        return "everywhere"
+        return sentences.EVERYWHERE
     namespaces = sorted({reach.namespace for reach in found if reach.namespace})
     names = sorted({name for reach in found if not reach.namespace for name in reach.names})
     return " and ".join(

@@ -141,6 +141,34 @@ class SuspensionModel(Closed):
     ] = ""
 
 
+class BypassModel(Closed):
+    """One way in which the agent's permissions bypass Countersign."""
+
+    name: Annotated[
+        str, Field(max_length=63, description="The kind of bypass, such as CanImpersonate.")
+    ]
+    description: Annotated[
+        str,
+        Field(max_length=1024, description="What the agent may do, and which bindings grant it."),
+    ] = ""
+    remedy: Annotated[str, Field(max_length=1024, description="How to close the bypass.")] = ""
+    cluster_wide: Annotated[
+        bool, Field(description="Whether the agent has the permissions in the whole cluster.")
+    ] = False
+    namespaces: Annotated[
+        tuple[Annotated[str, Field(max_length=63)], ...],
+        Field(
+            max_length=32,
+            description="The namespaces in which RoleBindings grant the permissions.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    granted_by_rbac: Annotated[
+        bool | None,
+        Field(description="False if another authorizer, such as a cloud's own, grants them."),
+    ] = None
+
+
 class AgentIdentityStatus(Status):
     """What the operator has seen of this agent. `kubectl countersign doctor` explains it."""
 
@@ -152,6 +180,21 @@ class AgentIdentityStatus(Status):
             json_schema_extra=ATOMIC,
         ),
     ] = ()
+    bypass_details: Annotated[
+        tuple[BypassModel, ...],
+        Field(
+            max_length=16,
+            description="The ways in which the agent's permissions bypass Countersign, the most severe first.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    enforced_suspension: Annotated[
+        str,
+        Field(
+            max_length=32,
+            description="The ID of the suspension, once the operator has verified that the API server enforces it.",
+        ),
+    ] = ""
     suspension: Annotated[
         SuspensionModel | None,
         Field(description="Set while the agent is suspended: the API server denies its writes."),

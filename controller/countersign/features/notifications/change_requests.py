@@ -12,6 +12,7 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_REASON, GROUP
 from countersign.api.outcomes import Outcome
+from countersign.api.status import read_condition, read_progress
 from countersign.api.types import ChangeRequest, Reviewer
 from countersign.decision.open_requests import environments_now
 from countersign.decision.quorum import tally
@@ -20,7 +21,7 @@ from countersign.features.notifications.messages import news_of, unconfirmed
 from countersign.features.notifications.outbox import Delivery, Outbox
 from countersign.features.notifications.recipients import Address, AddressBook
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, items, name_of, strings, text
+from countersign.kube.document import JsonObject, name_of, strings
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
 from countersign.operator.reports import Condition, Report
@@ -168,15 +169,8 @@ def _is_news(status: JsonObject, now: datetime) -> bool:
     """Whether people who have not heard of the request need a message: it waits, or people have
     just decided on it. An expired request is no news.
     """
-    outcome = text(status, "outcome")
-    since = next(
-        (
-            text(each, "lastTransitionTime")
-            for each in items(status, "conditions")
-            if text(each, "type") == "Settled"
-        ),
-        "",
-    )
+    outcome = read_progress(status).outcome
+    since = read_condition(status, "Settled").last_transition_time
     return outcome == Outcome.PENDING or (
         outcome != Outcome.EXPIRED and now - parse_time(since) <= _NEWS_FOR
     )
@@ -188,22 +182,16 @@ def _stage(request: ChangeRequest, status: JsonObject) -> str:
     Only a deletion has a message of its own when it is made, which says how to undo it. One without
     `review` may have ended days ago, before an upgrade.
     """
-    outcome = text(status, "outcome") if "eligibleReviewers" in status else ""
+    progress = read_progress(status)
+    outcome = progress.outcome or ""
     has_own_message = (
-        request.operation == "DELETE" and request.target.group != GROUP and "review" in status
+        request.operation == "DELETE" and request.target.group != GROUP and progress.has_review
     )
     return Outcome.APPROVED if outcome == Outcome.EXECUTED and not has_own_message else outcome
 
 
 def _told(status: JsonObject) -> str:
-    return next(
-        (
-            text(each, "reason")
-            for each in items(status, "conditions")
-            if text(each, "type") == CONDITION
-        ),
-        "",
-    )
+    return read_condition(status, CONDITION).reason
 
 
 def _condition(telling: _Telling) -> Condition:

@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.api.names import GROUP, VERSION
+from countersign.api.status import read_condition, write_bypasses
 from countersign.api.types import AgentIdentity, Target
 from countersign.cache.views import State
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock
-from countersign.kube.document import JsonObject, items, text
 from countersign.kube.errors import CountersignError
 from countersign.operator.events import ApiNotices
 from countersign.operator.metrics import OperatorMetrics
@@ -219,10 +219,9 @@ class Postures:
     async def _tell(self, identity: AgentIdentity, posture: Posture) -> bool:
         """False if it could not be written."""
         condition = held(posture)
-        before = _held_before(
-            self._told.statuses.current(_PLURAL, identity.meta.name, identity.meta.uid)
-        )
-        fields = {"bypasses": [opening.sentence[:_LONGEST] for opening in posture.open]}
+        status = self._told.statuses.current(_PLURAL, identity.meta.name, identity.meta.uid)
+        before = read_condition(status, "Held").status
+        fields = write_bypasses([opening.report for opening in posture.open])
         try:
             await self._told.statuses.report(Report(_PLURAL, identity.meta, (condition,), fields))
         except ApiError as error:
@@ -267,15 +266,4 @@ def held(posture: Posture) -> Condition:
         return Condition("Held", holds=True, reason="OnlyIndirect", message=message)
     return Condition(
         "Held", holds=True, reason="NoBypass", message="Its rights leave no known bypass open."
-    )
-
-
-def _held_before(status: JsonObject) -> str:
-    return next(
-        (
-            text(condition, "status")
-            for condition in items(status, "conditions")
-            if text(condition, "type") == "Held"
-        ),
-        "",
     )

@@ -5,22 +5,19 @@ restored. If they were, its deletion begins only after a trial write has passed.
 from collections.abc import Iterable
 
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
-from countersign.kube.document import JsonObject, items, text
+from countersign.api.status import read_condition, read_progress
+from countersign.kube.document import JsonObject
 from countersign.operator.reports import Condition
 
 
 def store_condition(status: JsonObject, fault: str) -> tuple[Condition, ...]:
     """`status`: as last written. A request that never met a failing trial has no such condition."""
-    reasons = [
-        text(each, "reason")
-        for each in items(status, "conditions")
-        if text(each, "type") == HISTORY_WRITABLE
-    ]
+    before = read_condition(status, HISTORY_WRITABLE)
     if not fault:
         message = "The history can be written again."
         passed = Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)
-        return (passed,) if reasons else ()
-    if NEVER_PROMISED in reasons or "kept" not in status:
+        return (passed,) if before.status else ()
+    if before.reason == NEVER_PROMISED or not read_progress(status).has_retention:
         message = f"The history cannot be written, so the deleted objects will be lost: {fault}"
         return (Condition(HISTORY_WRITABLE, holds=False, reason=NEVER_PROMISED, message=message),)
     message = f"The deletion does not begin while the history cannot be written: {fault}"

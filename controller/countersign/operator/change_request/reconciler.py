@@ -12,11 +12,21 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.digests import digest_deleted, digest_written
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.retention import Retention, parse_retention
+from countersign.api.retention import Retention
+from countersign.api.status import (
+    copy_impact,
+    read_conditions,
+    read_progress,
+    read_retention,
+    write_losses,
+    write_retention,
+)
+from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Registration
 from countersign.cache.views import LiveLook
 from countersign.decision.open_requests import environments_now, why_not_needed
@@ -24,7 +34,7 @@ from countersign.decision.quorum import Standing, standing
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import JsonObject, items, name_of, text, uid_of
+from countersign.kube.document import JsonObject, name_of, uid_of
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.operator.change_request.history_condition import is_promised, store_condition
 from countersign.operator.change_request.impact import ApiImpact
@@ -233,10 +243,10 @@ class Lifecycle:
     async def _one(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> datetime:
         """Process one request. Returns when to process it again if nothing changes."""
         before = self._statuses.current("changerequests", request.meta.name, request.meta.uid)
-        # The API server sets Pending on a new request.
-        outcome = text(before, "outcome") if "message" in before else ""
+        progress = read_progress(before)
+        outcome = progress.outcome
         may_wait_again = now < request.expires_at and any(
-            text(each, "reason") == NOT_NEEDED for each in items(before, "conditions")
+            each.reason == NOT_NEEDED for each in read_conditions(before).values()
         )
         if outcome in _ENDED and not may_wait_again:
             return await self._clean(request, snapshot, now) or now + _LEFT_ALONE
@@ -248,13 +258,14 @@ class Lifecycle:
         end = outcome_of(state, seen, request, signers(request, state, snapshot), why_not)
         for report in approval_reports(request, state, snapshot):
             await self._statuses.report(report)
-        impact: JsonObject
-        if "losses" in before:
-            impact = {key: before[key] for key in ("impact", "losses", "kept") if key in before}
-        else:
-            impact = await self._impact_of(request, snapshot, now)
+        impact = (
+            copy_impact(before)
+            if progress.has_losses
+            else await self._impact_of(request, snapshot, now)
+        )
+        counted = read_progress(impact)
         needs_store = (
-            "kept" in impact
+            counted.has_retention
             and end.outcome not in _ENDED
             and self._kept.needs_store(request, snapshot)
         )
@@ -278,13 +289,13 @@ class Lifecycle:
             retention = self._kept.revised(
                 request,
                 snapshot,
-                parse_retention(text(impact, "kept")),
+                read_retention(impact),
                 writable=not fault,
             )
-            impact = {**impact, "kept": retention.render()}
+            impact = {**impact, **write_retention(retention)}
         if end is _PREPARING:
             return now + _LOOK_EVERY_APPROVED / 4
-        if "review" not in before and "losses" in impact and end.outcome not in _ENDED:
+        if not progress.has_review and counted.has_losses and end.outcome not in _ENDED:
             impact = {**impact, "review": await self._impact.review(request, snapshot, now)}
         report = request_report(request, state, end, impact)
         report = replace(report, conditions=(*report.conditions, *conditions))
@@ -329,7 +340,7 @@ class Lifecycle:
 
         Until then, the webhook refuses the deletion.
         """
-        said, usable_until = parse_retention(text(impact, "kept")), state.tally.usable_until
+        said, usable_until = read_retention(impact), state.tally.usable_until
         if end.outcome is Outcome.APPROVED and usable_until is not None:
             signed = signers(request, state, snapshot)
             try:
@@ -343,21 +354,24 @@ class Lifecycle:
                 if not was_approved:
                     end = End(
                         Outcome.PENDING,
-                        f"{listed(signed)} signed. Countersign must keep the data first, and that failed: {error}",
+                        sentences.render_retention_failure(listed(signed), str(error)),
+                        cause=Cause.RETENTION_FAILED,
                     )
         elif self._kept.has(request):
             pass  # if nobody has made the deletion, the sentence goes with the data
         elif end.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
             said = Retention()  # nobody has made the deletion
         elif not was_approved:  # the deletion was made before the operator could keep any volume
-            said = Retention(lost=said.lost)
-        sentence = said.render()
-        return end, {**impact, **({"kept": sentence} if sentence or "kept" in impact else {})}
+            said = Retention(
+                lost=said.lost, covers_all_objects=said.covers_all_objects and not said.objects
+            )
+        is_written = said != Retention() or read_progress(impact).has_retention
+        return end, {**impact, **(write_retention(said) if is_written else {})}
 
     async def _impact_of(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> JsonObject:
-        """The fields `impact`, `losses` and `kept` of the status, which are computed once.
+        """The fields of the status that `copy_impact` names, which are computed once.
 
         Empty if the cluster cannot be read now: then try again later.
         """
@@ -377,7 +391,7 @@ class Lifecycle:
                 error,
             )
             return {}
-        return {"impact": dict(impact), "losses": list(losses), "kept": kept.render()}
+        return {"impact": dict(impact), **write_losses(losses), **write_retention(kept)}
 
     async def _look(
         self, request: ChangeRequest, state: Standing, snapshot: Snapshot, now: datetime

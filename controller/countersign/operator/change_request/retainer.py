@@ -5,13 +5,14 @@ from datetime import datetime
 from typing import Protocol
 
 from countersign.api.retention import Retention
+from countersign.api.status_types import LossList
 from countersign.api.types import ChangeRequest
 from countersign.decision.snapshot import Snapshot
 
 
 class DataRetainer(Protocol):
     async def planned(
-        self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
+        self, request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
         """What would be retained if the request were approved. Raises CountersignError."""
 

@@ -6,10 +6,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from countersign.api import sentences
 from countersign.api.digests import digest_deleted, digest_written
 from countersign.api.names import GROUP, OUTDATED, VERSION
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES, SCALED, SERVICES
+from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
 from countersign.decision.quorum import Phase, Standing, Tally
 from countersign.decision.registration import was_approved
@@ -36,6 +38,7 @@ class End:
     outcome: Outcome
     message: str
     reason: str = ""
+    cause: Cause | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +125,7 @@ def outcome_of(
     if seen.done and signed and state.phase is not Phase.REJECTED:
         return End(Outcome.EXECUTED, f"{listed(signed)} signed. Approved and executed.")
     if seen.gone and state.phase is not Phase.REJECTED:
-        return End(Outcome.EXPIRED, "The target was deleted: there is nothing left to approve.")
+        return End(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
     match state.phase:
         case Phase.PENDING if why_not:
             return End(Outcome.EXPIRED, f"Nobody has to sign any more: {why_not}.", NOT_NEEDED)
@@ -191,6 +194,7 @@ def request_report(request: ChangeRequest, state: Standing, end: End, impact: Js
     fields: dict[str, Any] = {
         "outcome": end.outcome.value,
         "message": end.message,
+        "cause": end.cause.value if end.cause else "",
         **impact,
         "signed": _signed(tally),
         "approvals": [

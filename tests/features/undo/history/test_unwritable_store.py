@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.retention import parse_retention
+from countersign.api.sentences import parse_retention
 from countersign.features.undo.cli.history_health import check_store
 from countersign.features.undo.history.approved_deletions import Signed
 from countersign.features.undo.history.entry import Entry, Place

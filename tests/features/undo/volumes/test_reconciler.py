@@ -74,7 +74,7 @@ def test_it_waits_while_the_data_cannot_be_kept(story, operator):
     operator.api.failing[call] = ApiError(500, "the disk is on fire")
     status = see(operator)
     assert status["outcome"] == "Pending"
-    assert "bob signed" in status["message"]
+    assert "bob approved" in status["message"]
     assert "the disk is on fire" in status["message"]
     assert story.delete().reason is Reason.NOT_KEPT
     operator.api.failing.clear()

@@ -19,7 +19,8 @@ from countersign.api.history import name_of_creation, store_of
 from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED, parse_retention
+from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
+from countersign.api.status import read_conditions, read_retention
 from countersign.api.types import ChangeRequest, ProtectedEnvironment
 from countersign.cache.views import State
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
@@ -305,10 +306,9 @@ def _is_followed(request: Request, status: JsonObject) -> bool:
 
 def _is_promised(status: JsonObject) -> bool:
     """Whether reviewers could read that objects can be restored. True if the status is unknown."""
-    for each in items(status, "conditions"):
-        if text(each, "type") == HISTORY_WRITABLE:
-            return text(each, "reason") != NEVER_PROMISED
-    return not status or bool(parse_retention(text(status, "kept")).objects)
+    if condition := read_conditions(status).get(HISTORY_WRITABLE):
+        return condition.reason != NEVER_PROMISED
+    return not status or bool(read_retention(status).objects)
 
 
 def _gains_owner(request: Request) -> bool:

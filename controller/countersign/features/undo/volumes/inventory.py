@@ -7,7 +7,7 @@ from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retained_volumes import KeptRecord
-from countersign.api.retention import parse_retention
+from countersign.api.status import read_retention, write_retention
 from countersign.api.types import Target
 from countersign.cache.views import LiveLook
 from countersign.decision.snapshot import Snapshot
@@ -121,9 +121,9 @@ class LossReporter:
         request = snapshot.requests.get(record.name)
         if request and (lost or unlisted):
             status = self._statuses.current("changerequests", record.name, request.meta.uid)
-            before = parse_retention(text(status, "kept"))
+            before = read_retention(status)
             named = dict.fromkeys((*before.lost, *_first(lost, _MOST_NAMED), *unlisted))
-            fields = {"kept": before._replace(lost=tuple(named)).render()}
+            fields = write_retention(before._replace(lost=tuple(named)))
             await self._statuses.report(Report("changerequests", request.meta, (), fields))
         await self._objects.note_lost(record, [*_first(lost, _MOST_RECORDED), *unlisted])
 

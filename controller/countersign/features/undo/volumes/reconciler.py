@@ -12,6 +12,7 @@ from typing import Final
 from countersign.api.protected_kinds import CLAIMS, NAMESPACES, fixed_losses
 from countersign.api.retained_volumes import RETAIN, KeptRecord, ListedVolume, Volume, as_listed
 from countersign.api.retention import Retention
+from countersign.api.status_types import LossList
 from countersign.api.types import ChangeRequest, Target
 from countersign.cache.owners import is_scratch
 from countersign.cache.views import LiveLook
@@ -22,8 +23,8 @@ from countersign.features.undo.volumes.own_work import OwnVolumes
 from countersign.features.undo.volumes.release import IN_FLIGHT, Release
 from countersign.features.undo.volumes.status import (
     balancers,
+    count_volumes,
     in_history,
-    in_volumes,
     not_in_history,
     unkept,
     unwritable,
@@ -74,7 +75,7 @@ class KeptDeletions:
         self._release = Release(api, clock, live, statuses, objects, history.erase)
 
     async def planned(
-        self, request: ChangeRequest, snapshot: Snapshot, losses: Sequence[str]
+        self, request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
         """What would be kept if the history can be written. Raises CountersignError."""
         self._objects.check()
@@ -88,11 +89,14 @@ class KeptDeletions:
             lost += await not_in_history(
                 self._api, target, keeps=self._history.keeps, secrets=self._history.secrets
             )
-        volumes = in_volumes(await self._going(request))
+        volumes = count_volumes(await self._going(request))
         if not span:
-            return Retention(lost=(*filter(None, [volumes]), *lost))
-        return Retention(
-            render_duration(span), None, volumes, self._in_history(target), tuple(lost)
+            return volumes._replace(lost=(*filter(None, [volumes.volumes]), *lost))
+        return volumes._replace(
+            span=render_duration(span),
+            objects=self._in_history(target),
+            lost=tuple(lost),
+            covers_all_objects=self._covers_all_objects(target),
         )
 
     async def store_fault(self) -> str:
@@ -113,14 +117,25 @@ class KeptDeletions:
         warning = unwritable(request.target)
         lost = tuple(each for each in retention.lost if each != warning)
         if not writable:
-            return retention._replace(objects="", lost=(warning, *lost))
+            return retention._replace(objects="", lost=(warning, *lost), covers_all_objects=True)
         if lost == retention.lost:
             return retention
         span = "" if retention.until else render_duration(kept_for(request, snapshot))
-        return retention._replace(span=span, objects=self._in_history(request.target), lost=lost)
+        return retention._replace(
+            span=span,
+            objects=self._in_history(request.target),
+            lost=lost,
+            covers_all_objects=self._covers_all_objects(request.target),
+        )
 
     def _in_history(self, target: Target) -> str:
         return in_history(target, secrets=self._history.secrets) if self._history.keeps else ""
+
+    def _covers_all_objects(self, target: Target) -> bool:
+        """Whether `in_history` or `not_in_history` accounts for all that the target takes along."""
+        return target.kind == NAMESPACES or (
+            bool(self._in_history(target)) and takes_others_along(target.kind)
+        )
 
     def is_ready(self, request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the deletion may begin, once `keep` has returned. Raises UnableError."""
@@ -196,11 +211,11 @@ class KeptDeletions:
             for each in self._objects.volumes.values()
             if each in going or (each.mark and each.mark.record == name)
         ]
-        return Retention(
+        return count_volumes(kept)._replace(
             until=until.date(),
-            volumes=in_volumes(kept),
             objects=self._in_history(request.target),
             lost=planned.lost,
+            covers_all_objects=self._covers_all_objects(request.target),
         )
 
     def has(self, request: ChangeRequest) -> bool:

@@ -13,7 +13,8 @@ from countersign.api.names import ANNOTATION_UNDONE, ANNOTATION_UNUSED, UNDONE
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retained_volumes import KeptRecord, ListedVolume, Volume
-from countersign.api.retention import Retention, released_at, restored_at
+from countersign.api.retention import Retention
+from countersign.api.status import read_progress, write_retention
 from countersign.api.types import ChangeRequest, Target
 from countersign.cache.views import LiveLook
 from countersign.decision.snapshot import Snapshot
@@ -101,10 +102,10 @@ class Release:
             self._discarded[name] = now
             await self._erase(record)
             await for_each(volumes, self._let_go)
-            await self._end(record, request, released_at(render_time(now)))
+            await self._end(record, request, Retention(released_at=render_time(now)))
         elif now >= until:
             await for_each(volumes, self._pass_on)
-            await self._end(record, request, released_at(render_time(now)))
+            await self._end(record, request, Retention(released_at=render_time(now)))
         elif record and record.undo:
             if not record.undone:
                 await self._bring_back(record, request, now)
@@ -152,9 +153,8 @@ class Release:
         is unclear: deleting a namespace takes a while, and people may reject the request during
         that time.
         """
-        outcome = text(
-            self._statuses.current("changerequests", request.meta.name, request.meta.uid), "outcome"
-        )
+        status = self._statuses.current("changerequests", request.meta.name, request.meta.uid)
+        outcome = read_progress(status).outcome
         if outcome not in _NEVER_MADE:
             self._over.pop(request.meta.name, None)
             return False
@@ -224,7 +224,7 @@ class Release:
                 )
         if not left:
             await self._objects.note(record, ANNOTATION_UNDONE, now)
-            await self._tell(request, restored_at(render_time(now)))
+            await self._tell(request, Retention(restored_at=render_time(now)))
 
     def _has_moved_on(self, volume: Volume, listed: ListedVolume, record: KeptRecord) -> bool:
         """Whether the volume came back, and was signed away again."""
@@ -292,5 +292,5 @@ class Release:
     async def _tell(self, request: ChangeRequest | None, said: Retention) -> None:
         if request is not None:
             await self._statuses.report(
-                Report("changerequests", request.meta, (), {"kept": said.render()})
+                Report("changerequests", request.meta, (), write_retention(said))
             )

@@ -17,6 +17,8 @@ from countersign.api.protected_kinds import (
 )
 from countersign.api.quantity import bytes_in
 from countersign.api.retained_volumes import RETAIN, Volume
+from countersign.api.retention import Retention
+from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import GroupResource, Target
 from countersign.cache.creators import roots
 from countersign.decision.undo_window import UNKEPT, takes_others_along
@@ -30,10 +32,9 @@ _SECONDS: Final = 10.0
 _MOST_NAMED: Final = 5
 
 
-def in_volumes(volumes: Sequence[Volume]) -> str:
-    """How many, and how large together; "" for none."""
-    count = f"{len(volumes)} volume{'' if len(volumes) == 1 else 's'}"
-    return f"{count}, {_size(volumes)}" if volumes else ""
+def count_volumes(volumes: Sequence[Volume]) -> Retention:
+    """A retention that has only the number and the total size of these volumes."""
+    return Retention(volume_count=len(volumes), volume_size=_size(volumes) if volumes else "")
 
 
 def unwritable(target: Target) -> str:
@@ -111,9 +112,17 @@ def _size(volumes: Iterable[Volume]) -> str:
     return f"{total / 1024**power:.4g} {('bytes', 'KiB', 'MiB', 'GiB', 'TiB')[power]}"
 
 
-def balancers(losses: Iterable[str]) -> list[str]:
-    """The load balancers among the losses in a status (operator/change_request/impact.py)."""
-    return [each.partition(", ")[0] for each in losses if "load balancer" in each]
+def balancers(losses: LossList) -> list[str]:
+    """The load balancers among the losses. Their addresses cannot be restored."""
+    more = losses.more_load_balancers
+    return [
+        *(
+            f"load balancer {each.name}"
+            for each in losses.items
+            if each.kind is LossKind.LOAD_BALANCER
+        ),
+        *([f"and {more} more load balancers"] if more else []),
+    ]
 
 
 async def unkept(api: Api, volumes: Mapping[str, Volume], target: Target) -> tuple[str, ...]:

@@ -1,0 +1,218 @@
+"""The sentences of the cluster side that programs parse. No other module may parse one.
+
+- Released plugins parse these sentences, so the cluster still writes them, and their wording must
+  not change. tests/e2e/test_released_plugins.py runs those plugins.
+- Today's code reads fields (api/status.py). It parses a status only if an earlier operator wrote it.
+- kubectl prints only the text of a denial, without its `details.causes`. So the plugin recognises
+  denials by the phrases below.
+"""
+
+import re
+from collections.abc import Iterable
+from datetime import date
+from typing import Final
+
+from countersign.api.retention import Retention
+from countersign.api.status_types import Cause, Loss, LossKind, LossList, ReportedBypass
+
+# --- Denials and warnings -------------------------------------------------------------------------
+
+AWAITS_CONFIRMATION: Final = "WAITING FOR A PERSON'S TOUCH"
+AWAITS_RETENTION: Final = "SIGNED, BUT NOT KEPT YET"
+UNDECIDED: Final = "COUNTERSIGN COULD NOT DECIDE"
+AGENT_SUSPENDED: Final = "AGENT SUSPENDED"
+AUDITED: Final = "would be refused"
+"""In the warning about a request that only Audit mode allows."""
+OPERATOR_OWNS_STATUS: Final = "Only Countersign's operator writes the status"
+DENIED_TO_AGENTS: Final = "denied request: Agents "
+"""The API server's words, then the first word of each admission policy message for agents."""
+SUSPENSION_POLICY: Final = "countersign-suspended"
+
+_AWAITS_CONFIRMATION: Final = re.compile(rf"{AWAITS_CONFIRMATION}: (\S+)\. ")
+_PROOF: Final = re.compile(
+    rf"\"([^\"]+)\" is forbidden: ValidatingAdmissionPolicy '{SUSPENSION_POLICY}' .*?: The suspension (\S+) is in force"
+)
+
+
+def parse_confirmable_requests(denials: str) -> list[str]:
+    """The names of the change requests that the requester may confirm."""
+    return list(dict.fromkeys(_AWAITS_CONFIRMATION.findall(denials)))
+
+
+def render_suspension_proof(suspension_id: str) -> str:
+    """The policy's answer to a dry run on the status of a suspended identity.
+
+    Only an API server that has loaded the policy with this suspension gives it.
+    """
+    return f"The suspension {suspension_id} is in force."
+
+
+def parse_suspension_proofs(errors: str) -> dict[str, str]:
+    """The suspension's ID for each identity, from the API server's answers to such dry runs."""
+    return dict(_PROOF.findall(errors))
+
+
+# --- ChangeRequest: status.message ----------------------------------------------------------------
+
+TARGET_DELETED: Final = "The target was deleted: there is nothing left to approve."
+_FAILED: Final = ", and that failed: "
+
+
+def render_retention_failure(approvers: str, error: str) -> str:
+    return f"{approvers} approved. Countersign must retain the data first{_FAILED}{error}"
+
+
+def parse_cause(message: str, *, is_pending: bool) -> Cause | None:
+    if is_pending:
+        return Cause.RETENTION_FAILED if _FAILED in message else None
+    return Cause.TARGET_DELETED if message.startswith(TARGET_DELETED.partition(":")[0]) else None
+
+
+# --- ChangeRequest: status.kept -------------------------------------------------------------------
+
+_LOST: Final = "Lost for good: "
+_RETAINED: Final = re.compile(
+    r"Kept (?:for (?P<span>(?:\d{1,5}[dhms]){1,4}) after the deletion"
+    r"|until (?P<day>\d{4}-\d\d-\d\d)): (?P<what>.*)\."
+)
+_ENDED: Final = re.compile(r"(?:Brought back at (?P<restored>\S+)|No longer kept since (\S+))\.")
+_VOLUMES: Final = re.compile(r"(\d{1,9}) volumes?, (.+)")
+_ALL_OBJECTS: Final = ("every object", "the object and")
+
+
+def render_retention(retention: Retention) -> str:
+    if retention.restorable:
+        when = (
+            f"until {retention.until.isoformat()}"
+            if retention.until
+            else f"for {retention.span} after the deletion"
+        )
+        first = f"Kept {when}: {'; '.join(retention.restorable)}."
+    elif retention.restored_at:
+        first = f"Brought back at {retention.restored_at}."
+    else:
+        first = f"No longer kept since {retention.released_at}." if retention.released_at else ""
+    return f"{first} {_LOST}{'; '.join(retention.lost)}.".lstrip() if retention.lost else first
+
+
+def parse_retention(sentence: str) -> Retention:
+    """A beginning that this version does not know promises nothing."""
+    first, _, rest = sentence.partition(_LOST)
+    lost = tuple(rest.removesuffix(".").split("; ")) if rest else ()
+    retention = _parse_retained(first.strip())._replace(lost=lost)
+    if not retention.restorable and lost and (volumes := _VOLUMES.fullmatch(lost[0])):
+        retention = retention._replace(volume_count=int(volumes[1]), volume_size=volumes[2])
+    parts = (*retention.restorable, *lost)
+    return retention._replace(
+        covers_all_objects=any(part.startswith(_ALL_OBJECTS) for part in parts)
+    )
+
+
+def _parse_retained(sentence: str) -> Retention:
+    if ended := _ENDED.fullmatch(sentence):
+        return Retention(restored_at=ended["restored"] or "", released_at=ended[2] or "")
+    found = _RETAINED.fullmatch(sentence)
+    if found is None:
+        return Retention()
+    try:
+        until = date.fromisoformat(found["day"]) if found["day"] else None
+    except ValueError:
+        return Retention()
+    first, _, objects = found["what"].partition("; ")
+    if volumes := _VOLUMES.fullmatch(first):
+        return Retention(found["span"] or "", until, int(volumes[1]), volumes[2], objects)
+    return Retention(found["span"] or "", until, objects=found["what"])
+
+
+# --- ChangeRequest: status.losses -----------------------------------------------------------------
+
+_NO_VOLUME: Final = "no volume yet"
+_NO_ADDRESS: Final = "no address yet"
+_DISK_RETAINED: Final = ", but its disk stays (Retain)"
+_LOSS_WORDS: Final = {
+    LossKind.CLAIM: "claim",
+    LossKind.VOLUME: "volume",
+    LossKind.LOAD_BALANCER: "load balancer",
+}
+_LOSS: Final = re.compile(r"(claim|volume|load balancer) (\S+)(?: of claim (\S+))?, (.*)")
+_MORE: Final = re.compile(r"and (\d{1,9}) more (claims|load balancers)")
+
+
+def render_losses(losses: LossList) -> list[str]:
+    balancers = [each for each in losses.items if each.kind is LossKind.LOAD_BALANCER]
+    return [
+        *(_render_loss(each) for each in losses.items if each not in balancers),
+        *([f"and {losses.more_claims} more claims"] if losses.more_claims else []),
+        *map(_render_loss, balancers),
+        *(
+            [f"and {losses.more_load_balancers} more load balancers"]
+            if losses.more_load_balancers
+            else []
+        ),
+    ]
+
+
+def _render_loss(loss: Loss) -> str:
+    subject = (
+        f"{_LOSS_WORDS[loss.kind]} {loss.name}{f' of claim {loss.claim}' if loss.claim else ''}"
+    )
+    if loss.kind is LossKind.LOAD_BALANCER:
+        return f"{subject}, {' and '.join(loss.addresses) or _NO_ADDRESS}"
+    size = loss.size or (_NO_VOLUME if loss.kind is LossKind.CLAIM else "")
+    return f"{subject}, {size}{_DISK_RETAINED if loss.is_disk_retained else ''}"
+
+
+def parse_losses(lines: Iterable[str]) -> LossList:
+    """Lines that this version does not know are skipped. `spec.losses` still counts them."""
+    kinds = {words: kind for kind, words in _LOSS_WORDS.items()}
+    losses, more = [], {"claims": 0, "load balancers": 0}
+    for line in lines:
+        if found := _MORE.fullmatch(line):
+            more[found[2]] = int(found[1])
+        elif found := _LOSS.fullmatch(line):
+            losses.append(_parse_loss(kinds[found[1]], found[2], found[3] or "", found[4]))
+    return LossList(tuple(losses), more["claims"], more["load balancers"])
+
+
+def _parse_loss(kind: LossKind, name: str, claim: str, rest: str) -> Loss:
+    if kind is LossKind.LOAD_BALANCER:
+        return Loss(kind, name, addresses=() if rest == _NO_ADDRESS else tuple(rest.split(" and ")))
+    size = rest.removesuffix(_DISK_RETAINED)
+    return Loss(kind, name, "" if size == _NO_VOLUME else size, claim, size != rest)
+
+
+# --- AgentIdentity: status.bypasses, and the condition Suspended ----------------------------------
+
+EVERYWHERE: Final = "everywhere"
+OTHER_AUTHORIZER: Final = "another authorizer than RBAC"
+_REMEDY: Final = " Remedy: "
+_NAMESPACES: Final = re.compile(r"in (.+?)(?: and \d+ more)?(?: and for .*)?")
+
+
+def render_bypass(bypass: ReportedBypass) -> str:
+    """The description must have the form `NAME WHERE: …`."""
+    return f"{bypass.description}{_REMEDY}{bypass.remedy}"
+
+
+def parse_bypass(sentence: str) -> ReportedBypass:
+    """A sentence names only the first few namespaces."""
+    description, _, remedy = sentence.partition(_REMEDY)
+    name, _, where = description.partition(": ")[0].partition(" ")
+    namespaces = _NAMESPACES.fullmatch(where)
+    return ReportedBypass(
+        name,
+        description,
+        remedy,
+        is_cluster_wide=where == EVERYWHERE,
+        namespaces=tuple(namespaces[1].split(", ")) if namespaces else (),
+        is_granted_by_rbac=OTHER_AUTHORIZER not in description,
+    )
+
+
+def render_enforced_suspension(description: str) -> str:
+    """`description`: from api/suspension.py."""
+    return f"Suspended {description}. The API server denies its writes."
+
+
+def mentions_suspension(message: str, description: str) -> bool:
+    return description in message

@@ -1,0 +1,195 @@
+"""Typed access to the status of our resources. Each function takes or returns the `status` object.
+
+Some facts are stored twice: as fields, and as a sentence that released plugins parse
+(api/sentences.py). A reader uses the fields if they agree with the sentence. They are absent if an
+earlier operator wrote the status, and stale if one has changed it since, as during an upgrade.
+"""
+
+from datetime import date
+from typing import Final, NamedTuple
+
+from countersign.api import sentences
+from countersign.api.outcomes import Outcome
+from countersign.api.retention import Retention
+from countersign.api.status_types import (
+    Cause,
+    Loss,
+    LossKind,
+    LossList,
+    ReportedBypass,
+    StatusCondition,
+)
+from countersign.kube.document import Json, JsonObject, items, mapping, text
+
+MAX_BYPASS_LENGTH: Final = 1000
+_TRUNCATED: Final = "…"
+_IMPACT_FIELDS: Final = ("impact", "losses", "lossDetails", "kept", "retention")
+
+
+def read_conditions(status: JsonObject) -> dict[str, StatusCondition]:
+    """By type."""
+    return {
+        text(each, "type"): StatusCondition(
+            *(text(each, key) for key in ("status", "reason", "message", "lastTransitionTime"))
+        )
+        for each in items(status, "conditions")
+    }
+
+
+def read_condition(status: JsonObject, condition_type: str) -> StatusCondition:
+    return read_conditions(status).get(condition_type, StatusCondition())
+
+
+class RequestProgress(NamedTuple):
+    """How far the operator has got with a change request."""
+
+    outcome: Outcome | None
+    """None until the operator has written a status, although the API server defaults to Pending."""
+    has_losses: bool
+    has_retention: bool
+    has_review: bool
+
+
+def read_progress(status: JsonObject) -> RequestProgress:
+    outcome = text(status, "outcome")
+    is_reconciled = "message" in status and outcome in tuple(Outcome)
+    return RequestProgress(
+        Outcome(outcome) if is_reconciled else None,
+        has_losses="losses" in status,
+        has_retention="kept" in status,
+        has_review="review" in status,
+    )
+
+
+def copy_impact(status: JsonObject) -> Json:
+    """The fields that say what a deletion removes and retains."""
+    return {key: status[key] for key in _IMPACT_FIELDS if key in status}
+
+
+def read_cause(status: JsonObject) -> Cause | None:
+    if "cause" in status:
+        return next((each for each in Cause if each == status["cause"]), None)
+    is_pending = text(status, "outcome") in ("", Outcome.PENDING)
+    return sentences.parse_cause(text(status, "message"), is_pending=is_pending)
+
+
+def write_retention(retention: Retention) -> Json:
+    """Every key is present, because a merge patch would keep the old value of an absent one."""
+    return {
+        "kept": sentences.render_retention(retention),
+        "retention": {
+            "duration": retention.span,
+            "until": retention.until.isoformat() if retention.until else "",
+            "volumeCount": retention.volume_count,
+            "volumeSize": retention.volume_size,
+            "objects": retention.objects,
+            "lost": list(retention.lost),
+            "coversAllObjects": retention.covers_all_objects,
+            "restoredAt": retention.restored_at,
+            "releasedAt": retention.released_at,
+        },
+    }
+
+
+def read_retention(status: JsonObject) -> Retention:
+    sentence, fields = text(status, "kept"), mapping(status, "retention")
+    retention = Retention(
+        span=text(fields, "duration"),
+        until=_parse_day(text(fields, "until")),
+        volume_count=fields.get("volumeCount", 0),
+        volume_size=text(fields, "volumeSize"),
+        objects=text(fields, "objects"),
+        lost=tuple(items(fields, "lost")),
+        covers_all_objects=fields.get("coversAllObjects", False),
+        restored_at=text(fields, "restoredAt"),
+        released_at=text(fields, "releasedAt"),
+    )
+    is_current = _agrees(sentences.render_retention(retention), sentence)
+    return retention if is_current else sentences.parse_retention(sentence)
+
+
+def write_losses(losses: LossList) -> Json:
+    return {
+        "losses": sentences.render_losses(losses),
+        "lossDetails": {
+            "items": [
+                {
+                    "kind": each.kind.value,
+                    "name": each.name,
+                    "size": each.size,
+                    "claim": each.claim,
+                    "diskRetained": each.is_disk_retained,
+                    "addresses": list(each.addresses),
+                }
+                for each in losses.items
+            ],
+            "moreClaims": losses.more_claims,
+            "moreLoadBalancers": losses.more_load_balancers,
+        },
+    }
+
+
+def read_losses(status: JsonObject) -> LossList:
+    """Every operator writes the losses only once, so the fields cannot be stale."""
+    if not (fields := mapping(status, "lossDetails")):
+        return sentences.parse_losses(items(status, "losses"))
+    losses = tuple(
+        Loss(
+            LossKind(each["kind"]),
+            text(each, "name"),
+            text(each, "size"),
+            text(each, "claim"),
+            each.get("diskRetained", False),
+            tuple(items(each, "addresses")),
+        )
+        for each in items(fields, "items")
+        if text(each, "kind") in tuple(LossKind)
+    )
+    return LossList(losses, fields.get("moreClaims", 0), fields.get("moreLoadBalancers", 0))
+
+
+def write_bypasses(bypasses: list[ReportedBypass]) -> Json:
+    return {
+        "bypasses": [sentences.render_bypass(each)[:MAX_BYPASS_LENGTH] for each in bypasses],
+        "bypassDetails": [
+            {
+                "name": each.name,
+                "description": each.description,
+                "remedy": each.remedy,
+                "clusterWide": each.is_cluster_wide,
+                "namespaces": list(each.namespaces),
+                "grantedByRbac": each.is_granted_by_rbac,
+            }
+            for each in bypasses
+        ],
+    }
+
+
+def read_bypasses(status: JsonObject) -> list[ReportedBypass]:
+    """The most severe comes first."""
+    lines = list(map(str, items(status, "bypasses")))
+    bypasses = [
+        ReportedBypass(
+            text(each, "name"),
+            text(each, "description"),
+            text(each, "remedy"),
+            each.get("clusterWide", False),
+            tuple(items(each, "namespaces")),
+            each.get("grantedByRbac", True),
+        )
+        for each in items(status, "bypassDetails")
+    ]
+    is_current = write_bypasses(bypasses)["bypasses"] == lines
+    return bypasses if is_current else list(map(sentences.parse_bypass, lines))
+
+
+def _agrees(rendered: str, stored: str) -> bool:
+    """The operator truncates a sentence that is too long for its field."""
+    return rendered == stored or (stored.endswith(_TRUNCATED) and rendered.startswith(stored[:-1]))
+
+
+def _parse_day(day: str) -> date | None:
+    try:
+        return date.fromisoformat(day)
+    except ValueError:
+        return None
