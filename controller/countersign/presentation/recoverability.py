@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.api.outcomes import Outcome
-from countersign.api.retention import parse_retention
+from countersign.api.sentences import parse_retention
 from countersign.kube.document import JsonObject, items, mapping, text
 from countersign.kube.durations import parse_duration
 from countersign.presentation.change_requests import (

@@ -1,7 +1,11 @@
 """What a reviewer reads of what goes with a target, without any right in its namespace."""
 
+from functools import partial
+
 import pytest
 
+from countersign.api.sentences import render_losses
+from countersign.api.status_types import LossList
 from countersign.api.types import Target
 from countersign.cache.live_read import ApiLiveLook
 from countersign.operator.change_request.impact import ApiImpact
@@ -28,6 +32,10 @@ def claim(world, name, size="", namespace="payments", volume="", **marks):
     )
 
 
+async def loss_lines(world, target):
+    return tuple(render_losses(await impact(world).losses(target)))
+
+
 async def test_what_can_be_rebuilt_is_counted_by_the_api_server(world):
     for number in range(41):
         world.create("pods", f"web-{number}", namespace="payments")
@@ -51,7 +59,7 @@ async def test_what_is_lost_with_a_namespace_is_named(world):
         world.create(
             "services", name, namespace="payments", spec={"type": "LoadBalancer"}, status=status
         )
-    assert await impact(world).losses(PAYMENTS) == (
+    assert await loss_lines(world, PAYMENTS) == (
         "claim payments/data, 10Gi",
         "claim payments/cache, 500M",
         "claim payments/new, no volume yet",
@@ -70,8 +78,8 @@ async def test_a_service_names_its_load_balancer(world):
     web, inside, gone = (
         Target("", "v1", "services", name, "payments") for name in ("web", "inside", "gone")
     )
-    assert await impact(world).losses(web) == ("load balancer payments/web, 203.0.113.7",)
-    assert await impact(world).losses(inside) == await impact(world).losses(gone) == ()
+    assert await loss_lines(world, web) == ("load balancer payments/web, 203.0.113.7",)
+    assert await loss_lines(world, inside) == await loss_lines(world, gone) == ()
     live = ApiLiveLook(MemoryApi(world=world), world.snapshot)
     assert [(await live.losses(each, timeout=5)).load_balancers for each in (web, inside)] == [
         1,
@@ -84,7 +92,7 @@ async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
         claim(world, f"a-{number:02}")
     claim(world, "zz-ledger", "1Gi")
     world.create("services", "web", namespace="payments", spec={"type": "LoadBalancer"})
-    found = await impact(world).losses(PAYMENTS)
+    found = await loss_lines(world, PAYMENTS)
     assert found[0] == "claim payments/zz-ledger, 1Gi"
     assert found[-2:] == ("and 7 more claims", "load balancer payments/web, no address yet")
     assert len(found) == 12
@@ -105,7 +113,7 @@ async def test_many_claims_hide_neither_the_largest_nor_a_load_balancer(world):
 async def test_sizes_are_compared_as_quantities(world, smaller, larger):
     claim(world, "a", smaller)
     claim(world, "b", larger)
-    assert (await impact(world).losses(PAYMENTS))[0] == f"claim payments/b, {larger}"
+    assert (await loss_lines(world, PAYMENTS))[0] == f"claim payments/b, {larger}"
 
 
 async def test_a_claim_and_a_volume_name_themselves(world):
@@ -117,7 +125,7 @@ async def test_a_claim_and_a_volume_name_themselves(world):
     world.create(
         "persistentvolumes", "forged", spec={"capacity": {"storage": "1Gi"}, "claimRef": forged}
     )
-    see = impact(world).losses
+    see = partial(loss_lines, world)
     assert await see(Target("", "v1", "persistentvolumeclaims", "data", "payments")) == (
         "claim payments/data, 10Gi",
     )
@@ -140,7 +148,7 @@ async def test_a_disk_that_stays_is_said_to_stay(world):
         )
     claim(world, "new", volume="pv-kept")
     claim(world, "unseen", "1Gi", volume="pv-unseen")
-    see = impact(world).losses
+    see = partial(loss_lines, world)
     assert await see(PAYMENTS) == (
         "claim payments/kept, 1Gi, but its disk stays (Retain)",
         "claim payments/lost, 1Gi",
@@ -158,8 +166,8 @@ async def test_a_disk_that_stays_is_said_to_stay(world):
 async def test_what_owns_claims_names_those_that_go_with_it(world):
     claim(world, "data-db-0", "10Gi", labels={"cluster-name": "db"})
     claim(world, "other", "20Gi")
-    assert await impact(world).losses(
-        Target("acid.zalan.do", "v1", "postgresqls", "db", "payments", "u")
+    assert await loss_lines(
+        world, Target("acid.zalan.do", "v1", "postgresqls", "db", "payments", "u")
     ) == ("claim payments/data-db-0, 10Gi",)
 
 
@@ -168,5 +176,5 @@ async def test_what_takes_no_data_along_asks_for_nothing(world):
     target = Target(
         "apiextensions.k8s.io", "v1", "customresourcedefinitions", "clusters.postgresql.cnpg.io"
     )
-    assert await ApiImpact(api, ApiLiveLook(api, world.snapshot)).losses(target) == ()
+    assert await ApiImpact(api, ApiLiveLook(api, world.snapshot)).losses(target) == LossList()
     assert api.calls == []

@@ -33,6 +33,7 @@ from countersign.api.v1alpha1.base import (
     list_map,
     read,
 )
+from countersign.api.v1alpha1.deletion_status import LossDetailsModel, RetentionModel
 from countersign.kube.document import JsonObject, items, strings, text
 from countersign.kube.times import parse_time, render_time
 
@@ -286,6 +287,15 @@ class ChangeRequestStatus(Status):
             max_length=4096, description="The state in one sentence, with the reviewer's comment."
         ),
     ] = ""
+    cause: Annotated[
+        str,
+        Field(
+            max_length=63,
+            description="TargetDeleted if the request expired because its target is gone. RetentionFailed if it is pending only because its data could not be retained. Otherwise empty.",
+        ),
+    ] = ""
+    loss_details: LossDetailsModel | None = None
+    retention: RetentionModel | None = None
     # The default is true until the operator has written a status.
     outcome: Annotated[Outcome, Field(description="The state.")] = Outcome.PENDING
 

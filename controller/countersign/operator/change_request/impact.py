@@ -23,6 +23,7 @@ from countersign.api.protected_kinds import (
     fixed_losses,
 )
 from countersign.api.quantity import bytes_in
+from countersign.api.status_types import Loss, LossKind, LossList
 from countersign.api.types import ChangeRequest, Losses, ProtectFrom, Target
 from countersign.cache.views import LiveLook
 from countersign.decision.own_work import maker
@@ -79,10 +80,8 @@ _MOST_SECRETS: Final = 8
 _MOST_NAMED: Final = 10  # claims, and the same number of load balancers
 _SECONDS: Final = 10.0
 
-_KEPT: Final = ", but its disk stays (Retain)"
-
-_Loss = tuple[float, str, str]
-"""The size to sort by, the words for people, and the name of the claim's volume."""
+_Loss = tuple[float, Loss, str]
+"""The size to sort by, the loss, and the name of the claim's volume."""
 
 
 class ApiImpact:
@@ -107,7 +106,7 @@ class ApiImpact:
         )
         return {kind: count for kind, count in zip(_COUNTED, counts, strict=True) if count}
 
-    async def losses(self, target: Target) -> tuple[str, ...]:
+    async def losses(self, target: Target) -> LossList:
         """The data that would be lost for good, by name and size.
 
         The largest comes first, so that an agent cannot hide a volume behind many new claims.
@@ -115,32 +114,31 @@ class ApiImpact:
         fixed = fixed_losses(target)
         if fixed is not None:
             live = await self._live.target(target, timeout=_SECONDS) if fixed != Losses() else None
-            return (
-                ()
-                if live is None
-                else (await self._with_policy((_claim if target.namespace else _volume)(live)),)
+            if live is None:
+                return LossList()
+            return LossList(
+                (await self._with_policy((_claim if target.namespace else _volume)(live)),)
             )
         if target.kind == NAMESPACES:
             path = f"/api/v1/namespaces/{target.name}"
-            return (
-                *await self._largest("claims", f"{path}/persistentvolumeclaims", _claim),
-                *await self._largest("load balancers", f"{path}/services", _load_balancer),
-            )
+            claims, more_claims = await self._largest(f"{path}/persistentvolumeclaims", _claim)
+            balancers, more_balancers = await self._largest(f"{path}/services", _load_balancer)
+            return LossList((*claims, *balancers), more_claims, more_balancers)
         if target.kind == SERVICES:
             balancer = _load_balancer(await self._live.target(target, timeout=_SECONDS) or {})
-            return (balancer[1],) if balancer else ()
+            return LossList((balancer[1],) if balancer else ())
         going = (await self._live.losses(target, timeout=_SECONDS)).claims
         if not going:
-            return ()
+            return LossList()
         path = f"/api/v1/namespaces/{target.namespace}" if target.namespace else "/api/v1"
         named = frozenset(
             going if not target.namespace else (f"{target.namespace}/{claim}" for claim in going)
         )
-        return await self._largest(
-            "claims",
+        claims, more_claims = await self._largest(
             f"{path}/persistentvolumeclaims",
             lambda claim: _claim(claim) if full_name_of(claim) in named else None,
         )
+        return LossList(claims, more_claims)
 
     async def review(self, request: ChangeRequest, snapshot: Snapshot, now: datetime) -> JsonObject:
         """The field `review` of the status.
@@ -239,30 +237,32 @@ class ApiImpact:
         return len(items(page, "items")) + (remaining if isinstance(remaining, int) else 0)
 
     async def _largest(
-        self, words: str, path: str, loss: Callable[[JsonObject], _Loss | None]
-    ) -> tuple[str, ...]:
-        """The largest losses of one kind. Only a part of the list is in memory at a time."""
+        self, path: str, loss: Callable[[JsonObject], _Loss | None]
+    ) -> tuple[tuple[Loss, ...], int]:
+        """The largest losses of one kind, and how many more there are.
+
+        Only a part of the list is in memory at a time.
+        """
         largest: list[_Loss] = []
         count = 0
         async for part in self._api.parts(path):
             found = [each for each in map(loss, part.objects) if each is not None]
             count += len(found)
             largest = sorted([*largest, *found], key=lambda each: (-each[0], each[1]))[:_MOST_NAMED]
-        more = (f"and {count - _MOST_NAMED} more {words}",) if count > _MOST_NAMED else ()
-        return (*await asyncio.gather(*map(self._with_policy, largest)), *more)
+        return tuple(await asyncio.gather(*map(self._with_policy, largest))), count - len(largest)
 
-    async def _with_policy(self, loss: _Loss) -> str:
-        """The loss in words. They say if the disk stays, but only if the volume can be read."""
-        _, words, volume = loss
+    async def _with_policy(self, entry: _Loss) -> Loss:
+        """The loss says that the disk stays only if the volume can be read."""
+        _, loss, volume = entry
         if not volume:
-            return words
+            return loss
         try:
             found = await self._live.target(
                 Target("", "v1", "persistentvolumes", volume), timeout=_SECONDS
             )
         except UnableError:
-            return words
-        return f"{words}{_kept(found or {})}"
+            return loss
+        return loss._replace(is_disk_retained=_is_retained(found or {}))
 
 
 def _place(target: Target, live: JsonObject) -> str:
@@ -298,7 +298,7 @@ def _claim(claim: JsonObject) -> _Loss:
     size = text(claim, "status", "capacity", "storage")
     return (
         bytes_in(size),
-        f"claim {full_name_of(claim)}, {size or 'no volume yet'}",
+        Loss(LossKind.CLAIM, full_name_of(claim), size),
         text(claim, "spec", "volumeName") if size else "",
     )
 
@@ -310,13 +310,13 @@ def _volume(volume: JsonObject) -> _Loss:
     known = re.fullmatch(r"[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}", user)
     return (
         bytes_in(size),
-        f"volume {name_of(volume)}{f' of claim {user}' if known else ''}, {size}{_kept(volume)}",
+        Loss(LossKind.VOLUME, name_of(volume), size, user if known else "", _is_retained(volume)),
         "",
     )
 
 
-def _kept(volume: JsonObject) -> str:
-    return _KEPT if text(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain" else ""
+def _is_retained(volume: JsonObject) -> bool:
+    return text(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain"
 
 
 def _load_balancer(service: JsonObject) -> _Loss | None:
@@ -328,6 +328,6 @@ def _load_balancer(service: JsonObject) -> _Loss | None:
     ]
     return (
         len(addresses),
-        f"load balancer {full_name_of(service)}, {' and '.join(addresses) or 'no address yet'}",
+        Loss(LossKind.LOAD_BALANCER, full_name_of(service), addresses=tuple(addresses)),
         "",
     )
