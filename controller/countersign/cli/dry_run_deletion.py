@@ -11,6 +11,7 @@ from enum import Enum, auto
 from http import HTTPStatus
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.names import ANNOTATION_CREATED_BY, GROUP
 from countersign.api.types import AgentIdentity, Mode, Namespace, ProtectedEnvironment
 from countersign.cli.kubectl import Cluster, KubectlError
@@ -54,16 +55,19 @@ class Attempt:
 
     @property
     def outcome(self) -> AttemptOutcome:
-        if "COULD NOT DECIDE" in self.message:
+        if sentences.UNDECIDED in self.message:
             return AttemptOutcome.UNDECIDED
-        if f'.{GROUP}" denied the request' in self.message or "AGENT SUSPENDED" in self.message:
+        if (
+            f'.{GROUP}" denied the request' in self.message
+            or sentences.AGENT_SUSPENDED in self.message
+        ):
             return AttemptOutcome.HELD
         if "failed calling webhook" in self.message:
             return AttemptOutcome.UNANSWERED
         if HTTPStatus.OK <= self.status < HTTPStatus.MULTIPLE_CHOICES:
             return (
                 AttemptOutcome.RECORDED
-                if any("would be refused" in warning for warning in self.warnings)
+                if any(sentences.AUDITED in warning for warning in self.warnings)
                 else AttemptOutcome.LET_THROUGH
             )
         if (

@@ -8,12 +8,12 @@ from difflib import get_close_matches
 from typing import Final
 
 from countersign.api.names import API_ROOT, GROUP, MANUAL
-from countersign.api.suspension import CONDITION, describe, is_suspended
+from countersign.api.suspension import describe, is_suspended, is_suspension_enforced
 from countersign.api.types import Suspension
 from countersign.cli.commands.doctor_setup import NAMED, Finding, State
 from countersign.cli.kubectl import NOT_INSTALLED, Cluster, KubectlError
 from countersign.cli.program_name import program
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
@@ -63,10 +63,8 @@ def suspension_of(identity: JsonObject) -> Suspension:
 
 def _is_in_force(identity: JsonObject) -> bool:
     """By the operator's latest dry run."""
-    return is_suspended(identity) and any(
-        (text(each, "type"), text(each, "status")) == (CONDITION, "True")
-        and describe(suspension_of(identity)) in text(each, "message")
-        for each in items(identity, "status", "conditions")
+    return is_suspended(identity) and is_suspension_enforced(
+        mapping(identity, "status"), suspension_of(identity)
     )
 
 

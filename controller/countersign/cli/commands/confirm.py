@@ -2,12 +2,12 @@
 key, where an environment accepts that.
 """
 
-import re
 import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.approve import sign_all
@@ -27,9 +27,6 @@ _CONFIRM_EXAMPLES: Final = "  {program} confirm delete-namespace-payments-3f9a1c
 _DELETE_EXAMPLES: Final = """\
   {program} delete namespace payments
   {program} delete deployment web --namespace shop    any arguments of kubectl delete"""
-_HELD: Final = re.compile(r"WAITING FOR A PERSON'S TOUCH: (\S+)\. ")
-_SOON: Final = "SIGNED, BUT NOT KEPT YET"
-"""The operator first keeps the data, which takes some seconds."""
 _PATIENCE: Final = 120.0
 _POLL: Final = 1.0
 
@@ -69,8 +66,8 @@ def delete(cluster: Cluster, arguments: Sequence[str], terminal: Terminal, clock
         try:
             cluster.show("delete", *arguments, *(["--ignore-not-found"] if confirmed else []))
         except KubectlError as error:
-            names = list(dict.fromkeys(_HELD.findall(error.answer)))
-            if confirmed and _SOON in error.answer and clock.monotonic() < end:
+            names = sentences.parse_confirmable_requests(error.answer)
+            if confirmed and sentences.AWAITS_RETENTION in error.answer and clock.monotonic() < end:
                 if not is_told:
                     terminal.say(
                         "Countersign first keeps the data, so that the deletion can be undone."

@@ -14,6 +14,7 @@ from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.status import read_bypasses
 from countersign.cli.accounts import absent_accounts, names_of
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.doctor_labels import check_labelling
@@ -350,16 +351,15 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
 
     Indirect ones are normal: the chart's own role for agents has some.
     """
-    direct: dict[str, list[str]] = {}
+    direct: dict[tuple[str, str], list[str]] = {}
     indirect: dict[str, None] = {}  # a dict, so that the gravest stay first
     for identity in identities:
-        for sentence in map(str, items(identity, "status", "bypasses")):
-            if (name := sentence.partition(" ")[0]) in _INDIRECT:
-                indirect[name] = None
+        for bypass in read_bypasses(mapping(identity, "status")):
+            if bypass.name in _INDIRECT:
+                indirect[bypass.name] = None
             else:
-                direct.setdefault(sentence, []).append(name_of(identity))
-    for sentence, names in direct.items():
-        said, _, remedy = sentence.partition(" Remedy: ")
+                direct.setdefault((bypass.description, bypass.remedy), []).append(name_of(identity))
+    for (said, remedy), names in direct.items():
         yield Finding(
             State.CHECK,
             f"agent {listed(names, NAMED)} can bypass Countersign: {said}",

@@ -13,8 +13,9 @@ from functools import cached_property, partial
 from json import dumps
 from typing import Final
 
+from countersign.api import sentences
 from countersign.api.names import MANUAL
-from countersign.api.suspension import MAX_REASON, describe, is_suspended, proofs_in
+from countersign.api.suspension import MAX_REASON, describe, is_suspended
 from countersign.api.types import Suspension
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.suspend_access import (
@@ -155,7 +156,7 @@ def _store(
     for error in errors if len(stored) < len(agents) else ():
         if error.not_permitted:
             raise CountersignError(_NO_PERMISSION) from error
-        if "Only Countersign's operator writes the status" not in error.answer:
+        if sentences.OPERATOR_OWNS_STATUS not in error.answer:
             raise error
     return stored
 
@@ -181,13 +182,20 @@ def _wait(
         errors = _patch(cluster, waiting, {}, "--dry-run=server")
         if any(error.not_permitted for error in errors):
             raise CountersignError(_NO_PERMISSION)
-        proofs = proofs_in("\n".join(error.answer for error in errors))
+        proofs = sentences.parse_suspension_proofs("\n".join(error.answer for error in errors))
         waiting = [name for name in waiting if proofs.get(name) != stored[name].id]
         if not waiting:
             break
         waited = clock.monotonic() - began
         if waited >= _PATIENCE:
-            said = next((f"{each}\n" for each in errors if not proofs_in(each.answer)), "")
+            said = next(
+                (
+                    f"{each}\n"
+                    for each in errors
+                    if not sentences.parse_suspension_proofs(each.answer)
+                ),
+                "",
+            )
             fault = (
                 f"The suspension is stored, but no dry run has proven it within {_PATIENCE:.0f} s.\n"
                 f"{said}See why: kubectl -n {operator.namespace} logs deployment/countersign-operator"

@@ -8,11 +8,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Self
 
+from countersign.api import sentences
 from countersign.api.names import MANUAL
+from countersign.api.status import read_bypasses
+from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
 from countersign.cli.terminal import Terminal, red, yellow
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.owner import OWNER
 from countersign.rbac.access_review import PATH, parse_answer, render_review
 from countersign.rbac.assess import OpenBypass, PostureTerms, assess, bearers
@@ -68,7 +71,7 @@ class AgentAccess:
 
     cluster: Cluster
     identities: Mapping[str, AgentIdentity]
-    reported: Mapping[str, Sequence[str]]
+    reported: Mapping[str, Sequence[ReportedBypass]]
     """The bypasses in each identity's status."""
     rbac: Rbac | None
     terms: PostureTerms
@@ -93,7 +96,7 @@ class AgentAccess:
         return cls(
             cluster,
             identities,
-            {name_of(each): items(each, "status", "bypasses") for each in documents},
+            {name_of(each): read_bypasses(mapping(each, "status")) for each in documents},
             None if None in lists else rbac,
             PostureTerms(namespace, jailed=jailed),
         )
@@ -125,12 +128,11 @@ class AgentAccess:
             each.bypass.name: each.sentence for each in by_rbac if self._is_allowed(identity, each)
         }
         # Only the operator has asked a cloud's own authorizer.
-        for sentence in self.reported[name]:
-            bypass = sentence.partition(" ")[0]
-            if bypass in (IMPERSONATES, WRITES_POLICIES) and (
-                self.rbac is None or "another authorizer than RBAC" in sentence
+        for bypass in self.reported[name]:
+            if bypass.name in (IMPERSONATES, WRITES_POLICIES) and (
+                self.rbac is None or not bypass.is_granted_by_rbac
             ):
-                found.setdefault(bypass, sentence)
+                found.setdefault(bypass.name, sentences.render_bypass(bypass))
         return list(found.values())
 
     def _is_allowed(self, identity: AgentIdentity, opening: OpenBypass) -> bool:

@@ -14,6 +14,8 @@ from typing import Final
 
 from countersign.api.names import OUTDATED
 from countersign.api.outcomes import Outcome
+from countersign.api.status import read_cause, read_conditions
+from countersign.api.status_types import Cause
 from countersign.cli import child_process
 from countersign.cli.arguments import ask_for_dashes, command_parser, divided, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError
@@ -22,7 +24,7 @@ from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, name_of, text, uid_of
+from countersign.kube.document import JsonObject, items, mapping, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.presentation.change_requests import in_short, missing_of, outcome_of
@@ -181,10 +183,9 @@ def _has_failed(request: JsonObject) -> bool:
 
 def _is_overtaken(request: JsonObject) -> bool:
     """Whether it ended because its target or the rules have changed."""
-    reasons = {text(each, "reason") for each in items(request, "status", "conditions")}
-    return bool(reasons & {"NotNeeded", OUTDATED}) or text(request, "status", "message").startswith(
-        "The target was deleted"
-    )
+    status = mapping(request, "status")
+    reasons = {each.reason for each in read_conditions(status).values()}
+    return bool(reasons & {"NotNeeded", OUTDATED}) or read_cause(status) is Cause.TARGET_DELETED
 
 
 def _progress(request: JsonObject) -> str:

@@ -4,9 +4,11 @@ from collections.abc import Iterator, Sequence
 
 from countersign.api.history import store_of
 from countersign.api.names import MANUAL
+from countersign.api.status import read_bypasses
+from countersign.api.status_types import ReportedBypass
 from countersign.cli.commands.doctor_setup import NAMED, ClusterObjects, Finding, State
 from countersign.features.undo.cli.history_health import check_store
-from countersign.kube.document import JsonObject, items, name_of
+from countersign.kube.document import JsonObject, mapping, name_of
 from countersign.kube.words import listed
 
 
@@ -17,12 +19,15 @@ def check_history(objects: ClusterObjects) -> Iterator[Finding]:
 
 
 def check_secret_readers(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
-    def reads(sentence: str) -> bool:
-        name, *where = sentence.partition(":")[0].replace(",", " ").split()
-        return name == "CanReadSecrets" and (where == ["everywhere"] or store in where)
+    def reads(bypass: ReportedBypass) -> bool:
+        return bypass.name == "CanReadSecrets" and (
+            bypass.is_cluster_wide or store in bypass.namespaces
+        )
 
     if names := [
-        name_of(each) for each in identities if any(map(reads, items(each, "status", "bypasses")))
+        name_of(each)
+        for each in identities
+        if any(map(reads, read_bypasses(mapping(each, "status"))))
     ]:
         said = f"agent {listed(names, NAMED)} can read the old values of Secrets in the namespace {store}."
         yield Finding(

@@ -14,6 +14,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
+from countersign.api import sentences
 from countersign.api.names import (
     ANNOTATION_REVOKED,
     ANNOTATION_UNDO,
@@ -183,7 +184,7 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
     except KubectlError as error:
         if not (error.forbidden or error.not_permitted):
             raise
-        if "denied request: Agents " in error.answer or username_of(cluster).startswith(
+        if sentences.DENIED_TO_AGENTS in error.answer or username_of(cluster).startswith(
             "system:serviceaccount:"
         ):
             raise CountersignError(
