@@ -197,6 +197,48 @@ spec:
                 maxItems: 16
                 type: array
                 x-kubernetes-list-type: atomic
+              bypassDetails:
+                description: The ways in which the agent's permissions bypass Countersign, the most severe first.
+                items:
+                  description: One way in which the agent's permissions bypass Countersign.
+                  properties:
+                    name:
+                      description: The kind of bypass, such as CanImpersonate.
+                      maxLength: 63
+                      type: string
+                    description:
+                      description: What the agent may do, and which bindings grant it.
+                      maxLength: 1024
+                      type: string
+                    remedy:
+                      description: How to close the bypass.
+                      maxLength: 1024
+                      type: string
+                    clusterWide:
+                      default: false
+                      description: Whether the agent has the permissions in the whole cluster.
+                      type: boolean
+                    namespaces:
+                      description: The namespaces in which RoleBindings grant the permissions.
+                      items:
+                        maxLength: 63
+                        type: string
+                      maxItems: 32
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    grantedByRbac:
+                      type: boolean
+                      description: False if another authorizer, such as a cloud's own, grants them.
+                  required:
+                  - name
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
+              enforcedSuspension:
+                description: The ID of the suspension, once the operator has verified that the API server enforces it.
+                maxLength: 32
+                type: string
               suspension:
                 description: 'Set while the agent is suspended: the API server denies its writes.'
                 properties:
@@ -894,6 +936,112 @@ spec:
                 description: The state in one sentence, with the reviewer's comment.
                 maxLength: 4096
                 type: string
+              cause:
+                description: TargetDeleted if the request expired because its target is gone. RetentionFailed if it is pending only because its
+                  data could not be retained. Otherwise empty.
+                maxLength: 63
+                type: string
+              lossDetails:
+                description: The PVCs, volumes and load balancers that would be deleted, as of the request's creation. Approvals cover spec.losses,
+                  not this list.
+                properties:
+                  items:
+                    description: The largest of each kind.
+                    items:
+                      description: One PVC, PersistentVolume or LoadBalancer Service that would be deleted.
+                      properties:
+                        kind:
+                          enum:
+                          - PersistentVolumeClaim
+                          - PersistentVolume
+                          - LoadBalancer
+                          type: string
+                          description: The kind of object.
+                        name:
+                          description: NAMESPACE/NAME, or NAME for a PersistentVolume.
+                          maxLength: 1024
+                          type: string
+                        size:
+                          description: Its capacity. Empty for a PVC that is not bound.
+                          maxLength: 63
+                          type: string
+                        claim:
+                          description: The PVC of a PersistentVolume.
+                          maxLength: 1024
+                          type: string
+                        diskRetained:
+                          type: boolean
+                          description: Whether the volume's own reclaim policy is Retain.
+                        addresses:
+                          description: The load balancer's addresses.
+                          items:
+                            maxLength: 1024
+                            type: string
+                          maxItems: 2
+                          type: array
+                          x-kubernetes-list-type: atomic
+                      required:
+                      - kind
+                      - name
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  moreClaims:
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    description: How many PVCs are not listed.
+                  moreLoadBalancers:
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    description: How many load balancers are not listed.
+                type: object
+              retention:
+                description: What can be restored after the deletion, and what is permanently lost.
+                properties:
+                  duration:
+                    description: 'Before approval: for how long after the deletion, such as 7d.'
+                    maxLength: 63
+                    type: string
+                  until:
+                    description: 'After approval: the last day, as YYYY-MM-DD.'
+                    maxLength: 63
+                    type: string
+                  volumeCount:
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    description: How many volumes are deleted. Without duration and until, they are lost.
+                  volumeSize:
+                    description: Their total size, such as 100 GiB.
+                    maxLength: 63
+                    type: string
+                  objects:
+                    description: The objects that the history records.
+                    maxLength: 1024
+                    type: string
+                  lost:
+                    description: What is permanently lost.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  coversAllObjects:
+                    type: boolean
+                    description: Whether objects and lost account for all that is deleted with the target.
+                  restoredAt:
+                    description: When the deletion was undone.
+                    maxLength: 63
+                    type: string
+                  releasedAt:
+                    description: When the retention ended without a restore.
+                    maxLength: 63
+                    type: string
+                type: object
               outcome:
                 enum:
                 - Pending

@@ -195,6 +195,48 @@ spec:
                 maxItems: 16
                 type: array
                 x-kubernetes-list-type: atomic
+              bypassDetails:
+                description: The ways in which the agent's permissions bypass Countersign, the most severe first.
+                items:
+                  description: One way in which the agent's permissions bypass Countersign.
+                  properties:
+                    name:
+                      description: The kind of bypass, such as CanImpersonate.
+                      maxLength: 63
+                      type: string
+                    description:
+                      description: What the agent may do, and which bindings grant it.
+                      maxLength: 1024
+                      type: string
+                    remedy:
+                      description: How to close the bypass.
+                      maxLength: 1024
+                      type: string
+                    clusterWide:
+                      default: false
+                      description: Whether the agent has the permissions in the whole cluster.
+                      type: boolean
+                    namespaces:
+                      description: The namespaces in which RoleBindings grant the permissions.
+                      items:
+                        maxLength: 63
+                        type: string
+                      maxItems: 32
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    grantedByRbac:
+                      type: boolean
+                      description: False if another authorizer, such as a cloud's own, grants them.
+                  required:
+                  - name
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
+              enforcedSuspension:
+                description: The ID of the suspension, once the operator has verified that the API server enforces it.
+                maxLength: 32
+                type: string
               suspension:
                 description: 'Set while the agent is suspended: the API server denies its writes.'
                 properties:

@@ -416,6 +416,112 @@ spec:
                 description: The state in one sentence, with the reviewer's comment.
                 maxLength: 4096
                 type: string
+              cause:
+                description: TargetDeleted if the request expired because its target is gone. RetentionFailed if it is pending only because its
+                  data could not be retained. Otherwise empty.
+                maxLength: 63
+                type: string
+              lossDetails:
+                description: The PVCs, volumes and load balancers that would be deleted, as of the request's creation. Approvals cover spec.losses,
+                  not this list.
+                properties:
+                  items:
+                    description: The largest of each kind.
+                    items:
+                      description: One PVC, PersistentVolume or LoadBalancer Service that would be deleted.
+                      properties:
+                        kind:
+                          enum:
+                          - PersistentVolumeClaim
+                          - PersistentVolume
+                          - LoadBalancer
+                          type: string
+                          description: The kind of object.
+                        name:
+                          description: NAMESPACE/NAME, or NAME for a PersistentVolume.
+                          maxLength: 1024
+                          type: string
+                        size:
+                          description: Its capacity. Empty for a PVC that is not bound.
+                          maxLength: 63
+                          type: string
+                        claim:
+                          description: The PVC of a PersistentVolume.
+                          maxLength: 1024
+                          type: string
+                        diskRetained:
+                          type: boolean
+                          description: Whether the volume's own reclaim policy is Retain.
+                        addresses:
+                          description: The load balancer's addresses.
+                          items:
+                            maxLength: 1024
+                            type: string
+                          maxItems: 2
+                          type: array
+                          x-kubernetes-list-type: atomic
+                      required:
+                      - kind
+                      - name
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  moreClaims:
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    description: How many PVCs are not listed.
+                  moreLoadBalancers:
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    description: How many load balancers are not listed.
+                type: object
+              retention:
+                description: What can be restored after the deletion, and what is permanently lost.
+                properties:
+                  duration:
+                    description: 'Before approval: for how long after the deletion, such as 7d.'
+                    maxLength: 63
+                    type: string
+                  until:
+                    description: 'After approval: the last day, as YYYY-MM-DD.'
+                    maxLength: 63
+                    type: string
+                  volumeCount:
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    description: How many volumes are deleted. Without duration and until, they are lost.
+                  volumeSize:
+                    description: Their total size, such as 100 GiB.
+                    maxLength: 63
+                    type: string
+                  objects:
+                    description: The objects that the history records.
+                    maxLength: 1024
+                    type: string
+                  lost:
+                    description: What is permanently lost.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  coversAllObjects:
+                    type: boolean
+                    description: Whether objects and lost account for all that is deleted with the target.
+                  restoredAt:
+                    description: When the deletion was undone.
+                    maxLength: 63
+                    type: string
+                  releasedAt:
+                    description: When the retention ended without a restore.
+                    maxLength: 63
+                    type: string
+                type: object
               outcome:
                 enum:
                 - Pending
