@@ -1,7 +1,7 @@
 """People and agents may delete objects that they created themselves recently (docs/rules.md, Own
 work).
 
-The API server notes the creator on each object (policies/makers.py), so the requester cannot claim
+The API server notes the creator on each object (policies/metadata.py), so the requester cannot claim
 to be the creator.
 """
 
