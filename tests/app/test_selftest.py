@@ -118,8 +118,14 @@ async def test_held_back_is_in_force():
             FORBIDDEN,
             "NOT TESTED: the agent countersign-selftest was refused before Countersign was asked",
         ),
-        (POLICY, "NOT TESTED: the API server answered 403"),
-        (Attempt(0, "nothing (TimeoutError())"), "NOT TESTED: the API server answered 0 nothing"),
+        (
+            POLICY,
+            "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 403",
+        ),
+        (
+            Attempt(0, "nothing (TimeoutError())"),
+            "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 0 nothing",
+        ),
     ],
 )
 async def test_anything_else_fails_and_says_what_it_was(answer, begins):

@@ -77,7 +77,9 @@ def test_what_exists_loses_nothing():
     cluster.written.clear()
     add(cluster, cluster.typing(), [reviewer(keys=[old])])
     assert cluster.written == []
-    assert cluster.shown.endswith("\nNothing to do: the cluster has all of this.\n")
+    assert cluster.shown.endswith(
+        "\nNothing to do: these objects already exist and are up to date.\n"
+    )
 
 
 def test_what_takes_the_place_of_the_old():
@@ -86,7 +88,9 @@ def test_what_takes_the_place_of_the_old():
     cluster = FakeKubectl(live)
     add(cluster, cluster.typing("y"), [new], replace=True)
     assert cluster.written == [("patch", new)]
-    _, _, difference = cluster.shown.partition("Reviewer bob exists. This changes:\n")
+    _, _, difference = cluster.shown.partition(
+        "Reviewer bob already exists, and will be changed as follows:\n"
+    )
     assert [line.split()[-1] for line in difference.splitlines()[:4]] == [
         "old",
         "AAAA",

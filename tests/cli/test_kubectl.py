@@ -67,7 +67,10 @@ def test_warnings_of_a_command_that_the_person_sees_are_shown_once(
             "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
         ),
         ("error: something new", "error: something new"),
-        ("", "kubectl failed without an error message."),
+        (
+            "",
+            "kubectl failed without an error message, probably because it was interrupted. Run the command again.",
+        ),
     ],
 )
 def test_an_error_names_the_remedy(kubectl_says, answer, told):

@@ -130,7 +130,8 @@ def test_a_file_without_keys(tmp_path):
     with pytest.raises(CountersignError, match=r"~nobody1/bob\.pub cannot be read: No such file"):
         keys_at("~nobody1/bob.pub")
     with pytest.raises(
-        CountersignError, match=r"ed25519 is a private key. Give its public half: .*ed25519\.pub"
+        CountersignError,
+        match=r"ed25519 is a private key. Specify the public key instead: .*ed25519\.pub",
     ):
         keys_at(str(pair("ed25519").path))
 

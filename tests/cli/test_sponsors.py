@@ -22,7 +22,7 @@ def told(*sponsors, registered=None):
 def test_a_misspelt_sponsor():
     assert (
         told("alice", "alcie")
-        == f"Not registered as reviewers: alcie. Did you mean alice? {MEANS}\n"
+        == f"These sponsors are not registered as reviewers: alcie. Did you mean alice? {MEANS}\n"
     )
 
 
@@ -31,7 +31,10 @@ def test_a_reviewer_is_known_by_name_and_by_username():
 
 
 def test_nobody_is_registered():
-    assert told("admin", registered=0) == f"Not registered as reviewers: admin. {MEANS}\n"
+    assert (
+        told("admin", registered=0)
+        == f"These sponsors are not registered as reviewers: admin. {MEANS}\n"
+    )
 
 
 def test_many_agents_are_told_in_one_sentence():
@@ -42,7 +45,7 @@ def test_many_agents_are_told_in_one_sentence():
     warn_of_strangers(cluster, cluster.printing(), identities)
     [sentence] = cluster.shown.splitlines()
     assert sentence.startswith(
-        "Not registered as reviewers: dev-0, dev-1, dev-2, dev-3, dev-4 and 35 more. "
+        "These sponsors are not registered as reviewers: dev-0, dev-1, dev-2, dev-3, dev-4 and 35 more. "
     )
 
 
@@ -51,5 +54,5 @@ def test_it_stands_right_before_the_question():
     with pytest.raises(CountersignError, match="Nothing was changed"):
         add(cluster, cluster.typing("n"), agent_documents("kiro", ["alcie"]))
     *_, warning, question = cluster.shown.splitlines()
-    assert "Not registered as reviewers: alcie." in warning
+    assert "These sponsors are not registered as reviewers: alcie." in warning
     assert question.startswith("Apply this to prod-eu-1?")

@@ -170,7 +170,9 @@ def test_the_first_day(cluster, erin):
     assert seen(erin) == {f"{erin.name}@example.com"}
     refused = claude(erin).run(f"kubectl delete namespace {cluster.namespace()}").text
     assert (
-        refused.count(f"Logged in as claude-{erin.name}, since this shell belongs to Claude Code. ")
+        refused.count(
+            f"Authenticated as agent claude-{erin.name}, because this shell was started by Claude Code. "
+        )
         == 1
     )
     assert "WAITING FOR HUMAN SIGNATURES" in refused
@@ -189,7 +191,10 @@ def test_the_first_day(cluster, erin):
 def test_a_wrapped_login_locks_nobody_out(erin):
     before, herself = files(erin), {f"{erin.name}@example.com"}
     told = done(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
-    assert "They act as you in the context static (its login is a certificate or token" in told
+    assert (
+        "Those tools still use your credentials in context static (its login is a certificate or token"
+        in told
+    )
     kiro = child(erin, KIRO_AGENT_PATH="/x")
     assert seen(kiro, KUBECTL, HELM, PYTHON) == {agent_of(erin)}
     assert seen(erin, KUBECTL, HELM, PYTHON) == herself

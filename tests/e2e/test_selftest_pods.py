@@ -26,7 +26,7 @@ def test_with_the_configuration_gone_it_fails_and_says_so(cluster):
         answer = helm(cluster, "test", RELEASE)
         assert answer.returncode != 0
         assert (
-            "NOT IN FORCE: an agent's deletion is let through, since there is no ValidatingWebhookConfiguration countersign"
+            "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration countersign"
             in answer.stdout + answer.stderr
         )
         waiting.until(

@@ -65,7 +65,7 @@ def test_on_call_suspends_everybody_sees_it_and_an_administrator_resumes(
     cluster.send(agent, "GET", path("namespaces", approved)).passed()
     assert cluster.kubectl(agent, "auth", "whoami").returncode == 0
     write(cluster, "kiro").passed()
-    assert f"Suspended already: {agent}, by {username}" in run(admin, f"suspend {agent}")
+    assert f"Already suspended: {agent}, by {username}" in run(admin, f"suspend {agent}")
 
     waiting.until(lambda: bool(cluster.events(agent, "Suspended")), "an Event was to be written")
     assert re.search(rf"(?m)^{agent} .* True +\S+$", admin.run("kubectl get agentidentities").text)

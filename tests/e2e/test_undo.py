@@ -71,7 +71,7 @@ def test_the_wrong_namespace_comes_back_with_its_data(cluster, namespace, disk, 
     assert re.search(rf"(?m)^{namespace} +1 volume, 1Mi +\d+s ago ", listed), listed
     refused = kiro.run(f"kubectl countersign undo {namespace} --yes")
     assert (
-        f"Agents cannot do this. Ask the person you work for to run: kubectl countersign undo {namespace}\n"
+        f"Agents may not run this command. Ask the person you work for to run: kubectl countersign undo {namespace}\n"
         in refused.text
     )
     assert not cluster.api.request("GET", path("namespaces", namespace)).ok

@@ -60,14 +60,14 @@ def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = 
     """
     parser = argparse.ArgumentParser(
         prog="countersign selftest",
-        description="Test that Countersign refuses an agent's deletion of a namespace. A temporary agent asks for it, by a dry run.",
+        description="Test that Countersign denies an agent's deletion of a namespace, with a temporary agent and a dry run. `helm test` runs this in a pod; from your own machine, use `kubectl countersign doctor`.",
     )
     parser.add_argument(
         "--within",
         type=float,
         default=_WITHIN,
         metavar="SECONDS",
-        help=f"how long to wait for the refusal ({_WITHIN:.0f})",
+        help=f"how long to wait for the denial (default: {_WITHIN:.0f})",
     )
     options = parser.parse_args(arguments)
     try:
@@ -86,7 +86,7 @@ async def _run(environment: Mapping[str, str], within: float) -> SelfTestResult:
     found = api_of(environment)
     if found is None:
         raise SettingsError(
-            "It runs in a pod (helm test), or with COUNTERSIGN_API_SERVER, COUNTERSIGN_API_CA_FILE and COUNTERSIGN_TOKEN_FILE set."
+            "selftest runs in a pod: start it with `helm test`, or run `kubectl countersign doctor` instead. Outside a pod it needs COUNTERSIGN_API_SERVER, COUNTERSIGN_API_CA_FILE and COUNTERSIGN_TOKEN_FILE."
         )
     from countersign.app.shared import VERSION as OUR_VERSION  # noqa: PLC0415  # as above
     from countersign.kube.client import KubernetesApi  # noqa: PLC0415  # `--help` works without the packages that a cluster's pods need
@@ -204,12 +204,12 @@ class SelfTest:
             if attempt.outcome is AttemptOutcome.HELD:
                 return (
                     True,
-                    f"IN FORCE after {seconds:.1f} s: an agent's deletion of a namespace is held back until people sign for it.",
+                    f"IN FORCE after {seconds:.1f} s: an agent's deletion of a namespace is denied until reviewers approve it.",
                 )
             if attempt.outcome is AttemptOutcome.RECORDED:
                 return True, (
-                    f"RECORDED after {seconds:.1f} s, not refused: the ProtectedEnvironment default is in mode {default.mode.value}. "
-                    "Agents are held back once it says Enforce (value default.mode)."
+                    f"RECORDED after {seconds:.1f} s, not denied: the ProtectedEnvironment default is in mode {default.mode.value}. "
+                    "To make agents wait for approval, set the Helm value default.mode=Enforce."
                 )
             if seconds >= self.within:
                 return False, attempt.failure(
@@ -257,7 +257,7 @@ class SelfTest:
         except NotFoundError:
             return ""
         except ApiError as error:
-            return f"The {text(body, 'kind')} {name} is left, for the next run: {error}"
+            return f"The {text(body, 'kind')} {name} could not be deleted. The next run reuses it: {error}"
         return ""
 
 

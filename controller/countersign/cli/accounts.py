@@ -47,7 +47,7 @@ def warn_of_absent_accounts(
     if accounts is None:
         terminal.say(
             yellow(
-                "You may not list ServiceAccounts. Check yourself that the agent's is spelt correctly."
+                "You do not have permission to list ServiceAccounts, so the agent's ServiceAccount was not verified. Check its spelling yourself."
             )
         )
         return
@@ -72,7 +72,7 @@ def _exists(name: str, accounts: Collection[str]) -> bool:
 
 def _sentence(name: str, accounts: Collection[str]) -> str:
     near = get_close_matches(name, accounts, n=1, cutoff=_ALIKE)
-    return f"There is no ServiceAccount {name}, so this name holds nobody back.{f' Did you mean {near[0]}?' if near else ''}"
+    return f"There is no ServiceAccount {name}, so the AgentIdentity does not match anyone by that name. Correct it if it is misspelt.{f' Did you mean {near[0]}?' if near else ''}"
 
 
 def warn_of_strangers(
@@ -98,7 +98,7 @@ def warn_of_strangers(
         near = get_close_matches(folded(strangers[0]), known, n=1) if len(strangers) == 1 else []
         terminal.say(
             yellow(
-                f"Not registered as reviewers: {listed(strangers, _SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"
+                f"These sponsors are not registered as reviewers: {listed(strangers, _SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"
             ),
-            " A sponsor who can sign under another name can sign for their own agent.",
+            " Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests.",
         )

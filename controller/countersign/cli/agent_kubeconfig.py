@@ -64,7 +64,7 @@ def check_login(cluster: Cluster, account: Account) -> str:
     """The username. Raises CountersignError if the API server does not know the user of `cluster`
     as the agent.
     """
-    direct = "Choose a context that reaches the API server itself: --context NAME (`kubectl config get-contexts` lists them)."
+    direct = "Choose a context that connects directly to the API server: --context NAME (`kubectl config get-contexts` lists them)."
     try:
         seen = username_of(cluster)
     except KubectlError as error:
@@ -73,18 +73,18 @@ def check_login(cluster: Cluster, account: Account) -> str:
             return account.username
         if "plugin" in error.answer and "allow" in error.answer:
             raise KubectlError(
-                f"{error.answer}\nYour kuberc file does not allow this login program. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents.md",
+                f"{error.answer}\nYour kuberc file does not allow this credential plugin. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents.md",
                 error.answer,
             ) from None
         if "Unauthorized" in error.answer or "logged in" in error.answer:
             raise KubectlError(
-                f"{account.username} cannot log in: a proxy before the API server takes only its own logins. {direct}",
+                f"{account.username} cannot authenticate: a proxy in front of the API server accepts only its own credentials. {direct}",
                 error.answer,
             ) from None
         raise
     if seen != account.username:
         raise CountersignError(
-            f"The agent would act as {seen}: a proxy before the API server logs you in, and ignores the agent's token. {direct}"
+            f"The agent would act as {seen}: a proxy in front of the API server authenticates you, and ignores the agent's token. {direct}"
         )
     return seen
 
@@ -107,9 +107,9 @@ def check_mark(cluster: Cluster, identity: JsonObject) -> str:
     agent = parse_agent_identity(identity)
     if not any(matches(subject, user) for subject in agent.subjects):
         raise CountersignError(
-            f"This context logs in as {user.username}, without the mark of the agent {agent.meta.name!a}: "
+            f"This context authenticates as {user.username}, which does not match AgentIdentity {agent.meta.name!a}. That expects "
             f"{' or '.join(map(shown, agent.subjects))}.\n"
-            f"Choose the context of your agent's login: --context NAME. How to get one: {MANUAL}agent-logins.md"
+            f"Choose the context that has the agent's credentials: --context NAME. To set one up, see {MANUAL}agent-logins.md"
         )
     return user.username
 
@@ -120,7 +120,7 @@ def private_folder() -> tempfile.TemporaryDirectory[str]:
         return tempfile.TemporaryDirectory(prefix="countersign-")
     except OSError as error:
         raise CountersignError(
-            f"The agent's login needs a temporary folder: {error}. Free some space, or set TMPDIR to another folder."
+            f"Cannot create a temporary folder for the agent's credentials: {error}. Free some space, or set TMPDIR to another folder."
         ) from None
 
 
@@ -134,7 +134,7 @@ def kubeconfig_with_token(
     account = account_in(identity_of(cluster, agent))
     if account is None:
         raise CountersignError(
-            f"The agent {agent!a} has no ServiceAccount, and so no token. Use the kubeconfig with which it logs in."
+            f"The agent {agent!a} has no ServiceAccount, so no token can be issued for it. Use the kubeconfig that has its own credentials."
         )
     token, ends = new_token(cluster, agent, account, duration)
     own = current_context(cluster)
@@ -197,7 +197,7 @@ class Login:
         except KubectlError as error:
             if account or not self._left_out:
                 raise
-            left_out = f"Left out of the agent's environment: {', '.join(self._left_out)}. If its login needs one: --keep NAME"
+            left_out = f"These variables were removed from the agent's environment: {', '.join(self._left_out)}. If its credential plugin needs one, add --keep NAME."
             raise KubectlError(f"{error}\n{left_out}", error.answer) from None
         self._chosen[context.name] = context
         # Makefiles and Terraform name the person's usual context, which may be another one of this

@@ -50,8 +50,8 @@ def identity_of(cluster: Cluster, agent: str, making: str = "") -> JsonObject:
     except KubectlError as error:
         if error.not_found:
             raise CountersignError(
-                f"There is no agent {agent!a}. See them with: kubectl get agentidentities.{GROUP}\n"
-                f"To make it: {program()} {making or f'run --new {agent} -- COMMAND'}"
+                f"There is no agent {agent!a}. List the agents with: kubectl get agentidentities.{GROUP}\n"
+                f"To create it, run: {program()} {making or f'run --new {agent} -- COMMAND'}"
             ) from None
         if error.not_permitted:
             raise not_yours(cluster, agent, error) from None
@@ -88,7 +88,7 @@ def new_token(
         if account == Account(AGENTS_NAMESPACE, agent):
             raise not_yours(cluster, agent, error) from None
         raise KubectlError(
-            f"You may not get a token of the agent's account {account.namespace}/{account.name}. Somebody who administers the cluster allows it with:\n"
+            f"You do not have permission to request a token for the agent's ServiceAccount {account.namespace}/{account.name}. Ask a cluster administrator to run:\n"
             f"  kubectl create role run-{account.name} --namespace={account.namespace} --verb=create --resource=serviceaccounts/token "
             f"--resource-name={account.name}\n"
             f"  kubectl create rolebinding run-{account.name} --namespace={account.namespace} --role=run-{account.name} --user={_username(cluster)}",
@@ -102,12 +102,12 @@ def not_yours(cluster: Cluster, agent: str, error: KubectlError) -> KubectlError
     username = _username(cluster)
     if username.startswith("system:serviceaccount:"):
         return KubectlError(
-            "Only people start agents. If you are an AI agent, ask the person you work for.",
+            "Only people may start agents. If you are an AI agent, ask the person you work for.",
             error.answer,
         )
     return KubectlError(
-        f"You may not start the agent {agent!a}. Ask somebody who administers the cluster to run this. It makes you the agent's sponsor, "
-        f"so you can no longer sign for it:\n  {program()} add agent {agent} --sponsor {username}",
+        f"You do not have permission to start agent {agent!a}. Ask a cluster administrator to run the command below. It makes you the agent's sponsor, "
+        f"so you can no longer approve its requests:\n  {program()} add agent {agent} --sponsor {username}",
         error.answer,
     )
 

@@ -27,11 +27,18 @@ _IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})
 
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("-y", "--yes", action="store_true", help="apply it without asking")
+    parser.add_argument(
+        "-y", "--yes", action="store_true", help="apply the changes without asking for confirmation"
+    )
     parser.add_argument(
         "--dry-run", choices=("client",), help="print the YAML and change nothing, for GitOps"
     )
-    parser.add_argument("-o", "--output", choices=("yaml",), help="the same")
+    parser.add_argument(
+        "-o",
+        "--output",
+        choices=("yaml",),
+        help="print the YAML and change nothing, like --dry-run=client",
+    )
 
 
 def is_dry_run(options: argparse.Namespace) -> bool:
@@ -47,7 +54,7 @@ def submit(
             return add(kubectl_of(options), Terminal(), documents, replace=replace, yes=options.yes)
         except NoTerminalError as error:
             raise NoTerminalError(
-                f"{error}\nIn scripts, apply it with --yes, or print it with --dry-run=client -o yaml."
+                f"{error}\nTo apply the changes without a prompt, add --yes. To only print them, add --dry-run=client -o yaml."
             ) from None
     for document in documents:
         _check(document)
@@ -79,7 +86,7 @@ def add(
     ]
     new = [document for document in merged if document]
     if not new:
-        terminal.say("Nothing to do: the cluster has all of this.")
+        terminal.say("Nothing to do: these objects already exist and are up to date.")
         return 0
     for each in new:
         _check(each)
@@ -87,7 +94,9 @@ def add(
     for change, old in zip(merged, live, strict=True):
         if change and old:
             _try_change(cluster, change)
-            terminal.say(f"{text(change, 'kind')} {name_of(change)} exists. This changes:")
+            terminal.say(
+                f"{text(change, 'kind')} {name_of(change)} already exists, and will be changed as follows:"
+            )
             _say_difference(
                 terminal, {key: old.get(key) for key in change if key != "metadata"}, change
             )
@@ -97,7 +106,7 @@ def add(
     for each in identities:
         warn_of_absent_accounts(cluster, terminal, each, created)
     if not yes and terminal.ask(f"Apply this to {context}? [y/N] ").lower() not in ("y", "yes"):
-        raise CountersignError("Nothing was changed.")
+        raise CountersignError("Cancelled. Nothing was changed.")
     for document, change, old in zip(documents, merged, live, strict=True):
         kind, name = text(document, "kind"), name_of(document)
         if change and old:
@@ -108,7 +117,7 @@ def add(
             _wait_until_in_force(cluster, document)
         if change:
             terminal.say(
-                green(f"{kind} {name}"), " is in force." if kind in _IN_FORCE else " is written."
+                green(f"{kind} {name}"), " is in force." if kind in _IN_FORCE else " is applied."
             )
     return 0
 
@@ -146,8 +155,8 @@ def _try_change(cluster: Cluster, document: JsonObject) -> None:
 def _stop_at_unknown_fields(document: JsonObject, error: KubectlError) -> None:
     if fields := re.findall(r'unknown field "(spec\.[^"]+)"', error.answer):
         raise CountersignError(
-            f"This cluster has an older Countersign, which does not know {', '.join(fields)}. "
-            f"{document['kind']} {name_of(document)} was not written. Upgrade the cluster first: {MANUAL}upgrade.md"
+            f"This cluster runs an older version of Countersign, which does not support {', '.join(fields)}. "
+            f"{document['kind']} {name_of(document)} was not applied. Upgrade Countersign first: {MANUAL}upgrade.md"
         ) from None
 
 
@@ -161,8 +170,8 @@ def _wait_until_in_force(cluster: Cluster, document: JsonObject) -> None:
         if "timed out waiting" not in error.answer:
             raise
         raise KubectlError(
-            f"{kind} {name} is written, but not in force after a minute, so this stopped. Find out why with: {program()} doctor\n"
-            "Then run the same line again: it continues.",
+            f"{kind} {name} was applied, but is not in force after a minute, so the remaining objects were not applied. To see why, run: {program()} doctor\n"
+            "Then run the same command again to continue.",
             error.answer,
         ) from None
 
@@ -220,7 +229,7 @@ def _change(cluster: Cluster, document: JsonObject, old: JsonObject) -> None:
     patch = {key: value for key, value in document.items() if key != "metadata"}
     if any(now.get(key) != old.get(key) for key in patch):
         raise CountersignError(
-            f"Somebody has changed {document['kind']} {name_of(document)} meanwhile. Run the command again."
+            f"Somebody has changed {document['kind']} {name_of(document)} in the meantime, so it was not overwritten. Run the command again."
         )
     patch["metadata"] = {"resourceVersion": text(now, "metadata", "resourceVersion")}
     cluster.write("patch", document, "--type=merge", f"--patch={json.dumps(patch)}")

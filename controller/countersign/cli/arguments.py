@@ -14,11 +14,11 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.durations import parse_duration
 
 _FLAGS: Final = (
-    ("--context", "NAME", "the context to use, instead of the current one"),
-    ("--kubeconfig", "FILE", "the kubeconfig to use"),
+    ("--context", "NAME", "the kubeconfig context to use (default: the current context)"),
+    ("--kubeconfig", "FILE", "the kubeconfig file to use"),
     ("--as", "USERNAME", "impersonate this user"),
     ("--as-group", "GROUP", "impersonate this group too (repeatable)"),
-    ("--request-timeout", "TIME", "how long to wait for one answer, such as 10s"),
+    ("--request-timeout", "TIME", "how long to wait for each API request, such as 10s"),
 )
 
 
@@ -50,7 +50,7 @@ def parts_parser(name: str, description: str, parts: Sequence[str]) -> argparse.
         description=f"{description[:1].upper()}{description[1:]}.",
         allow_abbrev=False,
     )
-    parser.add_argument("what", choices=parts, help="each has its own --help")
+    parser.add_argument("what", choices=parts, help="the subcommand; each has its own --help")
     return parser
 
 

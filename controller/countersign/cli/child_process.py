@@ -237,7 +237,7 @@ def run(
         status = child.wait()
     except OSError as error:
         raise CountersignError(
-            f"{command[0]} cannot be started: {error.strerror}. The first line of a script names a program that is there, such as #!/bin/sh"
+            f"{command[0]} cannot be started: {error.strerror}. If it is a script, check that its first line names an installed interpreter, such as #!/bin/sh"
         ) from None
     finally:
         ended.set()

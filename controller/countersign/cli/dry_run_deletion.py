@@ -85,25 +85,25 @@ class Attempt:
         match self.outcome:
             case AttemptOutcome.LET_THROUGH if not registered:
                 return (
-                    "NOT IN FORCE: an agent's deletion is let through, since there is no ValidatingWebhookConfiguration countersign. "
-                    f"The operator creates it. Read why it has not: {operator}"
+                    "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration countersign. "
+                    f"The operator creates it. To see why it has not, run: {operator}"
                 )
             case AttemptOutcome.LET_THROUGH if environment.mode is Mode.ENFORCE:
                 return (
-                    f"NOT IN FORCE: an agent's deletion is let through. The operator has not put the agent {agent} into the guards: "
+                    f"NOT IN FORCE: an agent's deletion was allowed, because the operator has not added agent {agent} to the webhook configuration. To see why, run: "
                     f"kubectl describe agentidentities {agent}; {operator}"
                 )
             case AttemptOutcome.LET_THROUGH:
                 mode = environment.mode.value
-                return f"NOT IN FORCE: an agent's deletion is let through, and nothing says that it was recorded (mode {mode}): {operator}"
+                return f"NOT IN FORCE: an agent's deletion was allowed without the warning that {mode} mode gives, so it may not have been recorded. To see why, run: {operator}"
             case AttemptOutcome.UNDECIDED:
-                return f"FAILS CLOSED: deletions are refused, but only because Countersign failed: {self.message}\nLook at: {webhook}"
+                return f"FAILS CLOSED: deletions are denied, but only because of an internal error in Countersign: {self.message}\nTo see why, run: {webhook}"
             case AttemptOutcome.UNANSWERED:
-                return f"FAILS CLOSED: deletions are refused, but only because no webhook answers: {self.message}\nLook at: {webhook}"
+                return f"FAILS CLOSED: deletions are denied, but only because the webhook does not respond: {self.message}\nTo see why, run: {webhook}"
             case AttemptOutcome.NOT_ALLOWED:
-                return f"NOT TESTED: the agent {agent} was refused before Countersign was asked: {self.status} {self.message}"
+                return f"NOT TESTED: the API server denied agent {agent} before it called Countersign. Fix this error, then test again: {self.status} {self.message}"
             case _:
-                return f"NOT TESTED: the API server answered {self.status} {self.message}"
+                return f"NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered {self.status} {self.message}"
 
 
 @dataclass(frozen=True, slots=True)

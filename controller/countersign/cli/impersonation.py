@@ -21,17 +21,21 @@ def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
     login of `cluster`.
     """
     if not account_in(identity):
-        remedy = f"Start the agent with an account of its own instead: {MANUAL}agents.md#start-it-under-that-identity"
+        remedy = f"Start the agent with a ServiceAccount of its own instead: {MANUAL}agents.md#start-it-under-that-identity"
         try:
             if _may_impersonate(cluster, namespace):
-                return f"NOT HELD: this login may impersonate others (kubectl --as), and then counts as no agent. {remedy}"
+                return f"This agent can bypass Countersign: its credentials may impersonate other users (kubectl --as), who are not treated as agents. {remedy}"
         except KubectlError as error:
-            return f"It is unknown whether this login may impersonate others, and so bypass Countersign: {error}"
+            return f"Could not check whether the agent's credentials may impersonate other users, which would bypass Countersign. Check it with `kubectl auth can-i impersonate users`. Error: {error}"
     held = next(
         (each for each in items(identity, "status", "conditions") if text(each, "type") == "Held"),
         None,
     )
-    return f"NOT HELD: {text(held, 'message')}" if text(held, "status") == "False" else ""
+    return (
+        f"This agent can bypass Countersign: {text(held, 'message')}"
+        if text(held, "status") == "False"
+        else ""
+    )
 
 
 def _may_impersonate(cluster: Cluster, namespace: str) -> bool:

@@ -361,12 +361,12 @@ def _parsed(answer: str) -> Any:
         return parse(answer)
     except ValueError as error:
         raise KubectlError(
-            f"kubectl printed something that is not JSON ({error}). Is it the real kubectl? {answer[:100]!a}",
+            f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {answer[:100]!a}",
             answer,
         ) from None
 
 
-NOT_INSTALLED: Final = "Countersign is not installed on this cluster. Is this the right context? See it with: kubectl config current-context"
+NOT_INSTALLED: Final = "Countersign is not installed on this cluster. Check that this is the right context: kubectl config current-context"
 _REMEDIES: Final = (
     (
         r"localhost:8080 was refused|no configuration has been provided|Missing or incomplete configuration|current-context must exist",
@@ -413,7 +413,11 @@ def _error(printed: str) -> KubectlError:
         return KubectlError(
             f"{_last_line(answer)}\n{who}; everybody else may read with countersign-viewer.", answer
         )
-    return KubectlError(answer or "kubectl failed without an error message.", answer)
+    return KubectlError(
+        answer
+        or "kubectl failed without an error message, probably because it was interrupted. Run the command again.",
+        answer,
+    )
 
 
 def _last_line(answer: str) -> str:

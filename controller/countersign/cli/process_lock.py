@@ -32,7 +32,7 @@ def once(
         return work()
     with file:
         if not _lock(file):
-            say("The same line is running already. This one waits for its result.")
+            say("The same command is already running in another process. Waiting for its result.")
             while not _lock(file):
                 time.sleep(_PAUSE)
         file.seek(0)
@@ -40,14 +40,14 @@ def once(
         match _result(file.read()):
             case [int(status), float(ended), str(place)] if place == here and ended >= started:
                 say(
-                    f"The same line has ended with status {status}, so the command is not sent again."
+                    f"The other process ran the command, which exited with status {status}. It is not run again."
                 )
                 return status
             case [0, float(ended), str(place)]:
                 when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(ended))
                 say(
-                    f"The command was not sent: it already succeeded for this change request at {when}, in {place}. "
-                    "If you need it once more, run it by itself."
+                    f"The command was not run: it already succeeded for this change request at {when}, in {place}. "
+                    "If you need to repeat it, run it directly."
                 )
                 return 1
             case _:

@@ -81,11 +81,11 @@ def keys_at(source: str) -> FoundKeys:
     if not found and not refused and "://" in source:
         raise CountersignError(
             f"{source}: there is no public key in it. GitHub lists only authentication keys there; signing keys are at "
-            "https://api.github.com/users/USER/ssh_signing_keys. Give one as --keys 'KEY', or ask the person for their .pub file."
+            "https://api.github.com/users/USER/ssh_signing_keys. Pass one with --keys 'KEY', or ask the person for their .pub file."
         )
     if not found:
         raise CountersignError(
-            f"{source}: {refused[0] if refused else 'there is no public key in it.'}"
+            f"{source}: {refused[0] if refused else 'there is no public key in it. Ask the person for their .pub file.'}"
         )
     return FoundKeys(tuple(found.values()), tuple(refused))
 
@@ -97,18 +97,20 @@ def _lines(source: str) -> list[str]:
     saved = _fetched(source) if "://" in source else _read(source)
     if len(saved) > MOST_BYTES:
         raise CountersignError(
-            f"{source} is longer than {MOST_BYTES // 1024} KiB, so it is no list of public keys."
+            f"{source} is longer than {MOST_BYTES // 1024} KiB, which is too large for a list of public keys. Specify the person's .pub file."
         )
     lines = key_lines(saved)
     if any("PRIVATE KEY-----" in line for line in lines):
-        raise CountersignError(f"{source} is a private key. Give its public half: {source}.pub")
+        raise CountersignError(
+            f"{source} is a private key. Specify the public key instead: {source}.pub"
+        )
     if any(line.startswith("PuTTY-User-Key-File") for line in lines):
         raise CountersignError(
-            f"{source} is a private key. Open it in PuTTYgen, and give the file that `Save public key` writes."
+            f"{source} is a private key. Open it in PuTTYgen, and specify the file that `Save public key` writes."
         )
     if lines and lines[0].startswith("<"):
         raise CountersignError(
-            f"{source} is a web page, perhaps one that asks for a login. Open it in a browser, save the keys, and give that file."
+            f"{source} is a web page, perhaps one that asks for a login. Open it in a browser, save the keys, and specify that file."
         )
     return lines
 
@@ -178,7 +180,9 @@ def _read(file: str) -> bytes:
         with open(os.path.expanduser(file), "rb") as stream:  # noqa: PTH111, PTH123  # pathlib fails for ~NOBODY
             return stream.read(MOST_BYTES + 1)
     except OSError as error:
-        raise CountersignError(f"{file} cannot be read: {error.strerror}.") from None
+        raise CountersignError(
+            f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
+        ) from None
 
 
 def _fetched(url: str) -> bytes:
@@ -206,10 +210,10 @@ def _fetched(url: str) -> bytes:
                     raise TimeoutError("it takes too long")  # told like every other failure
     except HTTPError as error:
         raise CountersignError(
-            f"{url} answers {error.code} {error.reason}. Is the name right?"
+            f"{url} returned {error.code} {error.reason}. Check the URL and the username in it."
         ) from None
     except (OSError, HTTPException, ValueError) as error:
         raise CountersignError(
-            f"{url} cannot be read: {error}. Only https is followed; or save the page, and give the file."
+            f"{url} cannot be read: {error}. Check the URL, which must use https, or download the keys and specify that file."
         ) from None
     return page

@@ -53,12 +53,15 @@ def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | Counte
             matching = list(_matching(name, every))
         if not matching:
             yield CountersignError(
-                f"No change request has {name!a} in its name. It may have ended long ago, or this is another cluster."
+                f"No change request has {name!a} in its name. It may have been cleaned up, or be in another cluster. Check your context, and list the pending requests with: {program()} list"
             )
         elif len(matching) > 1:
             yield CountersignError(
                 "\n  ".join(
-                    [f"{name!a} is a part of several names. Which one?", *map(name_of, matching)]
+                    [
+                        f"{name!a} matches several change requests. Run the command again with one of these names:",
+                        *map(name_of, matching),
+                    ]
                 )
             )
         elif name_of(matching[0]) not in found:

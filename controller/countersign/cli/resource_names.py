@@ -32,7 +32,7 @@ def namespace_name(name: str) -> str:
     """The name, unchanged. Raises CountersignError if no namespace can have it."""
     if not re.fullmatch(_LABEL, name, re.ASCII):
         raise CountersignError(
-            f"A namespace cannot have the name {name!a}: write small letters and digits, with '-' only between them."
+            f"{name!a} is not a valid namespace name: use lowercase letters and digits, with '-' only between them."
         )
     return name
 
@@ -45,7 +45,9 @@ def _resource_name(wanted: str, whole: str, kind: str) -> str:
     Raises CountersignError for an empty name.
     """
     if not whole.strip():
-        raise CountersignError("The name is empty.")
+        raise CountersignError(
+            "The name is empty. Specify a name; in a script, check that the variable is set."
+        )
     if _SUBDOMAIN.fullmatch(wanted) and len(wanted) <= _LONGEST:
         return wanted
     from hashlib import sha256  # noqa: PLC0415  # it takes long to load, and few names need it

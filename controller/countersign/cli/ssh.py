@@ -159,7 +159,7 @@ def _key_in(file: Path) -> OwnKey:
     private = file if _is_file(file) else None
     if not (private or os.path.lexists(public)):
         raise CountersignError(
-            f"There is no key file {file}. Give the file of an SSH key, such as ~/.ssh/id_ed25519."
+            f"There is no key file {file}. Specify an SSH key file, such as ~/.ssh/id_ed25519."
         )
     lines, fault = [], "it is empty"
     try:
@@ -171,7 +171,7 @@ def _key_in(file: Path) -> OwnKey:
     if private and not lines:
         lines = key_lines(_answer("ssh-keygen", "-e", "-P", "", "-f", str(private)).encode())
     if not lines:
-        remedy = f" This writes it: ssh-keygen -y -f {file} > {public}" if private else ""
+        remedy = f" To create it, run: ssh-keygen -y -f {file} > {public}" if private else ""
         raise CountersignError(f"{public} cannot be read: {fault}.{remedy}")
     return OwnKey(lines[0], private)
 
@@ -179,7 +179,7 @@ def _key_in(file: Path) -> OwnKey:
 def _content(file: Path) -> bytes:
     """Raises OSError, also for a pipe, which might never end."""
     if file.exists() and not file.is_file():
-        raise OSError(0, "it is no ordinary file")
+        raise OSError(0, "it is not a regular file")
     with file.open("rb") as stream:
         content = stream.read(MOST_BYTES + 1)
     if len(content) > MOST_BYTES:
@@ -207,14 +207,14 @@ def sign(statement: str, namespace: str, key: OwnKey) -> str:
         raise CountersignError("There is no ssh-keygen in the PATH. Install OpenSSH's client.")
     if not key.can_sign:
         raise CountersignError(
-            "The private half of this key is not on this machine, and no ssh-agent has it. Choose another with --key FILE."
+            "The private key is neither on this machine nor in an ssh-agent. Load it with ssh-add, or choose another key with --key FILE."
         )
     try:
         with ending_in_order(), TemporaryDirectory(prefix="countersign-") as folder:
             signature = _signed_in(Path(folder), program, statement, namespace, key)
     except OSError as error:
         raise CountersignError(
-            f"What you sign needs a temporary file: {error}. Free some space, or set TMPDIR to another folder."
+            f"Cannot create a temporary file for the text to sign: {error}. Free some space, or set TMPDIR to another folder."
         ) from None
     if not signature and _lacks_signing(program):
         raise CountersignError(

@@ -29,7 +29,7 @@ def add_agent_arguments(parser: argparse.ArgumentParser, every: str) -> None:
 def agent_names(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[str]:
     """Empty for --all."""
     if bool(options.agents) == options.all:
-        parser.error("name at least one agent, or give --all, but not both")
+        parser.error("specify at least one agent or --all, but not both")
     return list(dict.fromkeys(name.rpartition("/")[2] for name in options.agents))
 
 
@@ -48,7 +48,7 @@ def unknown_agent(name: str, known: Sequence[str]) -> CountersignError:
     meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, known, 1))
     return CountersignError(
         f"There is no agent {name!a}.{meant} List them with: kubectl get {IDENTITIES}\n"
-        f"An agent that uses a person's own credentials cannot be told from that person: {MANUAL}suspend.md#limits"
+        f"An agent that uses a person's own credentials cannot be distinguished from that person, so it cannot be suspended: {MANUAL}suspend.md#limits"
     )
 
 
@@ -78,10 +78,10 @@ def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
     for (suspension, in_force), names in groups.items():
         said = f"agent {listed(names, NAMED)}: Suspended {describe(suspension)}."
         if in_force:
-            remedy = f"when it may write again: {program()} resume {names[0]}"
+            remedy = f"to allow it to write again, run: {program()} resume {names[0]}"
             yield Finding(State.CHECK, said, remedy)
         else:
-            remedy = f"see why, and which bindings to delete: {program()} suspend {names[0]}"
+            remedy = f"to see why, and which role bindings to delete, run: {program()} suspend {names[0]}"
             yield Finding(State.FAILED, f"{said} NOT IN FORCE: it may still write.", remedy)
 
 

@@ -131,14 +131,16 @@ class Terminal:
         """
         if not (self._typed.isatty() and self._out.isatty()):
             raise NoTerminalError(
-                "This needs a terminal, since a person has to answer. Run it in one."
+                "This command asks a person for confirmation, so it needs an interactive terminal. Run it in one."
             )
         self._out.write(self._shown(question))
         self._out.flush()
         line = _lenient(self._typed).readline()
         if not line:
             self._out.write("\n")
-            raise NoTerminalError("The input ended before there was an answer.")
+            raise NoTerminalError(
+                "The input ended before the question was answered. Run the command again in an interactive terminal."
+            )
         return line.strip()
 
     def _shown(self, part: Part) -> str:

@@ -194,7 +194,7 @@ def test_a_part_of_several_names(capsys):
     told = refusal(capsys, Desk(change_request(), other))
     assert (
         told
-        == f"error: 'payments' is a part of several names. Which one?\n  {PAYMENTS}\n  {other.meta.name}\n"
+        == f"error: 'payments' matches several change requests. Run the command again with one of these names:\n  {PAYMENTS}\n  {other.meta.name}\n"
     )
     assert "No change request has 'nothing'" in refusal(
         capsys, Desk(change_request()), names=("nothing",)

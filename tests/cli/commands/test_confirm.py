@@ -102,7 +102,7 @@ def test_while_the_data_is_being_kept_the_terminal_says_so_once(monkeypatch):
     assert delete(desk, again[1:-1], desk.typing(), HandClock()) == 0
     assert (
         desk.shown
-        == 'Countersign first keeps the data, so that the deletion can be undone.\nnamespace "payments" deleted\n'
+        == 'Waiting until Countersign has retained the data, so that the deletion can be undone ...\nnamespace "payments" deleted\n'
     )
 
 

@@ -27,7 +27,7 @@ RECORDED = (
 UNANSWERED = 'Error from server (InternalError): Internal error occurred: failed calling webhook "agents-0.kube-countersign.dev": refused'
 NO_IMPERSONATION = 'Error from server (Forbidden): groups "system:masters" is forbidden: User "bob" cannot impersonate resource "groups" in API group ""'
 GOOD = {"type": "InForce", "status": "True", "message": "The API server asks the webhook."}
-HARMLESS = {"type": "Held", "status": "True", "message": "Its rights leave no known bypass open."}
+HARMLESS = {"type": "Held", "status": "True", "message": "Its permissions allow no known bypass."}
 IMPERSONATES = "CanImpersonate everywhere: it may act as somebody else (impersonate). Granted by ClusterRoleBinding/ops. Remedy: take it away."
 ENTERS_PODS = "CanEnterPods everywhere: it may enter running pods. Granted by ClusterRoleBinding/agent-kiro. Remedy: grant it by Roles."
 
@@ -145,7 +145,7 @@ def test_a_refusal_is_the_proof_and_all_is_well():
     assert {finding.state for finding in findings} == {State.OK}
     assert (
         findings[0].message
-        == "Protection is in force: agent kiro may not delete the namespace payments (proven by a dry run)."
+        == "Protection is in force: agent kiro may not delete the namespace payments (verified by a dry run)."
     )
     assert findings[-1].message.startswith("The nodes' logs are collected by logging/vector.")
 
@@ -155,14 +155,14 @@ def test_a_refusal_is_the_proof_and_all_is_well():
     [
         (
             "",
-            "NOT IN FORCE: an agent's deletion is let through, since there is no ValidatingWebhookConfiguration",
+            "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration",
         ),
         (RECORDED, "NOT IN FORCE: the environment default is in Audit mode."),
         (UNANSWERED, "FAILS CLOSED: deletions are refused, but only because no webhook answers"),
         (NO_IMPERSONATION, "Not proven: you may not act as the agent kiro"),
         (
             "Unable to connect to the server: EOF",
-            "NOT TESTED: the API server answered 0 Unable to connect",
+            "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 0 Unable to connect",
         ),
     ],
 )
@@ -175,7 +175,7 @@ def test_nothing_else_proves_it(says, begins):
 def test_without_agents_or_environments_nothing_is_held():
     assert (
         examine(FakeKubectl(environment()), NOW)[0].message
-        == "No agent is registered, so no agent is held back."
+        == "No agent is registered, so no agent needs approval. Register one with `kubectl countersign add agent NAME`."
     )
     without_default = FakeKubectl(
         agent(),
@@ -209,8 +209,9 @@ def test_an_environment_that_enforces_is_tried_first():
         cluster(audit, shop, each("Namespace", "shop", labels={"team": "shop"}), about="shop"), NOW
     )
     assert findings[0].state is State.OK
-    assert "environment default: It is in Audit mode: it records, and refuses nothing." in messages(
-        findings, State.CHECK
+    assert (
+        "environment default: It is in Audit mode, so changes that would require approval are recorded and allowed."
+        in messages(findings, State.CHECK)
     )
 
 
@@ -245,7 +246,9 @@ def test_an_environment_without_namespaces_protects_nothing():
     there = cluster(environment(protectFrom="Agents"), *misspelt, collector("/var/log"))
     people, empty = [finding for finding in examine(there, NOW) if finding.state is not State.OK]
     assert people.message.startswith("People are not held back.")
-    assert empty.message == "environment production: It has no namespace, so it protects nothing."
+    assert (
+        empty.message == "environment production: It selects no namespace, so it protects nothing."
+    )
     assert "kubectl get namespaces --show-labels" in empty.remedy
 
 
@@ -288,8 +291,8 @@ def test_what_the_operator_has_not_assessed_yet_is_not_known(conditions, generat
     findings = examine(cluster(agent("new", conditions=seen, generation=generation)), NOW)
     unknown = Finding(
         State.CHECK,
-        "agent new: Not known yet: the operator has not assessed it.",
-        "run this again in a few seconds",
+        "agent new: The operator has not checked it yet.",
+        "run doctor again in a few seconds",
         bypass=True,
     )
     assert unknown in findings
@@ -304,7 +307,7 @@ def test_rights_that_are_unknown_are_not_called_harmless():
         Finding(
             State.CHECK,
             "agent new: The operator cannot read roles.",
-            "run this again in a few seconds",
+            "run doctor again in a few seconds",
             bypass=True,
         )
         in findings
@@ -373,7 +376,7 @@ def test_an_agent_without_an_account_holds_nobody_and_proves_nothing():
         Finding(
             State.CHECK,
             said,
-            "name the right one: kubectl edit agentidentities.kube-countersign.dev kiro",
+            "correct the subject: kubectl edit agentidentities.kube-countersign.dev kiro",
         )
         in findings
     )

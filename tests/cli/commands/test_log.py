@@ -34,14 +34,17 @@ def test_what_a_rotation_took_is_said_and_is_no_fault(tmp_path, capsys):
     for options in ([], ["--rotated"]):
         assert verify_command([*options, file]) == 0
         assert capsys.readouterr().out.startswith(
-            "2 records of 1 process: every line is as it was written, and none is missing since the oldest.\n"
+            "2 records of 1 process verified: no record was changed, and none is missing since the oldest.\n"
             "  webhook-a/p1 ends with record 3, and begins with record 2: older ones are not in this log.\n"
         )
 
 
 def test_records_that_were_delivered_again_are_counted(tmp_path, capsys):
     assert verify_command([written(tmp_path, [*lines(), *lines()[:2]])]) == 0
-    assert "\n2 records stand there more than once, unchanged.\n" in capsys.readouterr().out
+    assert (
+        "\n2 records occur more than once. The copies are identical, so this is harmless.\n"
+        in capsys.readouterr().out
+    )
 
 
 @pytest.mark.parametrize(("is_terminal", "words"), [(True, ["100 % read", "\x1b[K"]), (False, [])])

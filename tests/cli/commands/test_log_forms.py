@@ -252,7 +252,7 @@ def test_each_form_is_read_by_each_command(form, tmp_path, capsys):
     assert log_command(["verify", str(file)]) == 0, capsys.readouterr().err
     said = capsys.readouterr().out
     assert said.startswith(
-        "7 records of 1 process: every line is as it was written, and none is missing.\n  webhook-a/p1 ends with record 6.\n"
+        "7 records of 1 process verified: no record was changed, and none is missing.\n  webhook-a/p1 ends with record 6.\n"
     )
     assert log_command(["show", str(file)]) == 0
     shown = capsys.readouterr().out
@@ -295,7 +295,7 @@ def test_what_a_collector_added_is_named(tmp_path, capsys):
     file.write_bytes(FORMS["Fluent Bit, merged"](lines()))
     assert log_command(["verify", str(file)]) == 0
     assert (
-        "No hash covers what collectors add to records: @timestamp, _p, kubernetes, stream.\n"
+        "These fields were added by a log collector, so they cannot be verified: @timestamp, _p, kubernetes, stream.\n"
         in capsys.readouterr().out
     )
 

@@ -174,14 +174,14 @@ def test_it_says_what_a_selector_covers_and_what_it_may_have_forgotten():
         *map(namespace, ("products", "non-prod", "pre-prod", "nonprod", "test")),
     )
     covers, misses = coverage(cluster, environment("production", labels=TIER), TIER)
-    assert covers == "Namespaces with tier=production, which this covers: shop, payments"
+    assert covers == "Namespaces selected by tier=production: shop, payments"
     assert (
         "not covered: billing-prod, mail. To cover one: kubectl label namespace NAME tier=production"
         in misses
     )
     assert list(
         coverage(FakeKubectl(namespace("test")), environment("production", labels=TIER), TIER)
-    ) == ["Namespaces with tier=production, which this covers: none yet"]
+    ) == ["Namespaces selected by tier=production: none yet"]
 
 
 def test_a_selector_never_takes_over_another_environment():

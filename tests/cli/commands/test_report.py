@@ -155,16 +155,16 @@ def test_audit_mode_counts_a_change_once_and_people_by_their_name():
                 {"volumes": 2.0, "loadBalancers": 0},
                 {"volumes": 0},
             ),
-            "3 would have been held by trial, 1 of them with 2 volumes",
+            "3 would have been denied by trial, 1 of them with 2 volumes",
         ),
         (
             ({"volumes": 1}, {"volumes": 2, "loadBalancers": 1}),
-            "2 would have been held by trial, 2 of them with 3 volumes, 1 load balancer",
+            "2 would have been denied by trial, 2 of them with 3 volumes, 1 load balancer",
         ),
-        (({"volumes": 0},), "1 would have been held by trial, none of them with a volume"),
+        (({"volumes": 0},), "1 would have been denied by trial, none of them with a volume"),
         (
             (None, {}, {"volumes": 1}),
-            "3 would have been held by trial, 1 of them with 1 volume, 2 with unknown losses",
+            "3 would have been denied by trial, 1 of them with 1 volume, 2 with unknown losses",
         ),
     ],
     ids=["some", "all", "none", "older versions, and what is not counted"],
@@ -208,7 +208,7 @@ def test_the_command_looks_back_so_far(tmp_path, capsys):
         None,
     )
     assert report_command(["--log", str(log), "--since=1h"]) == 0
-    assert capsys.readouterr().out.startswith("Nothing was held since ")
+    assert capsys.readouterr().out.startswith("No change was denied or required approval since ")
 
 
 @pytest.mark.parametrize(

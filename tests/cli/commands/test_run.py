@@ -158,7 +158,12 @@ def test_what_the_child_can_still_reach_is_said_once(home):
         [str(home / "prod.yaml"), str(home / "gone.yaml"), str(home / ".kube/config")]
     )
     _, _, err = finish(start(home, "run", "kiro", "--", "true", KUBECONFIG=kubeconfigs))
-    assert err.count("It can also use another login: ~/.kube/config, ~/prod.yaml.") == 1
+    assert (
+        err.count(
+            "The agent can still read other cluster credentials: ~/.kube/config, ~/prod.yaml."
+        )
+        == 1
+    )
     assert err.count("among them ~/.ssh.") == 1
     assert ".aws" not in err
 
@@ -235,7 +240,7 @@ def test_no_command_and_no_such_program(home):
 
 def test_a_kubeconfig_to_hand_on(home):
     status, out, err = finish(start(home, "kubeconfig", "kiro", "--duration", "8h", "-n", "web"))
-    assert (status, err) == (0, "The token ends at 2026-12-21T07:00:00Z.\n")
+    assert (status, err) == (0, "The token expires at 2026-12-21T07:00:00Z.\n")
     made = json.loads(out)
     assert made["users"] == [{"name": "kiro@shop", "user": {"token": "the-agents-token"}}]
     assert made["current-context"] == "kiro@shop", "people merge it with theirs"

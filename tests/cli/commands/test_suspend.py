@@ -90,7 +90,7 @@ def test_suspending_twice_keeps_the_first_suspension(cluster):
     assert cluster.run(suspend) == 0
     first = dict(cluster.kiro["status"]["suspension"])
     assert cluster.run(suspend, "kiro") == 0
-    assert "Suspended already: kiro, by bob" in cluster.shown
+    assert "Already suspended: kiro, by bob" in cluster.shown
     assert cluster.kiro["status"]["suspension"] == first
 
 

@@ -63,7 +63,7 @@ def test_who_is_not_held_is_named_with_the_binding_and_the_remedy(tmp_path, caps
     assert "**NOT HELD: kiro**" in said
     assert "CanWritePolicies everywhere: it may write admission policies" in said
     assert "Granted by ClusterRoleBinding/kiro (ClusterRole/writer). Remedy: " in said
-    assert "## codex\n\nIts rights leave no known bypass open." in said
+    assert "## codex\n\nIts permissions allow no known bypass." in said
 
 
 def test_one_agent_alone(tmp_path, capsys):
@@ -120,11 +120,14 @@ def test_our_own_namespace_is_the_operators(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("content", "said"),
     [
-        (None, "x.json cannot be read: No such file or directory."),
+        (
+            None,
+            "x.json cannot be read: No such file or directory. Check the path and its permissions.",
+        ),
         ("apiVersion: v1\n", "is not JSON"),
         (
             '{"items": []}',
-            "It lists no AgentIdentity and no ClusterRole and no ClusterRoleBinding. Write it with: kubectl get ",
+            "The input contains no AgentIdentity and no ClusterRole and no ClusterRoleBinding. Export it with: kubectl get ",
         ),
     ],
 )
@@ -139,7 +142,10 @@ def test_a_wrong_file_is_named_with_the_right_command(tmp_path, capsys, content,
 def test_a_cluster_without_agents_is_no_error(tmp_path, monkeypatch, capsys):
     install(tmp_path, monkeypatch, f"cat {written(tmp_path, without='AgentIdentity')}")
     assert posture_command([]) == 0
-    assert "No agent is registered, so no agent is held back." in capsys.readouterr().out
+    assert (
+        "No agent is registered, so no agent needs approval. Register one with `kubectl countersign add agent NAME`."
+        in capsys.readouterr().out
+    )
 
 
 def test_without_a_file_the_cluster_is_read(tmp_path, monkeypatch, capsys):

@@ -10,6 +10,7 @@ from countersign.cli.apply import add_flags, is_dry_run, submit, united_keys
 from countersign.cli.arguments import command_parser, duration, kubectl_of
 from countersign.cli.commands.add_agent import agent_command
 from countersign.cli.kubectl import Cluster, list_all
+from countersign.cli.program_name import program
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import reviewer_name
 from countersign.cli.terminal import Terminal, dim, yellow
@@ -28,9 +29,9 @@ _REVIEWER_EXAMPLES: Final = """\
   {program} add reviewer bob --username bob@example.com --keys bob.pub
   {program} add reviewer bob --keys new.pub              add a key for a registered person
   {program} add reviewer bob --keys new.pub --replace    replace all old keys with a new one
-  {program} add reviewer bob --keys 'sk-ecdsa… AAAA…'    register a passkey for the page
-  {program} add reviewer dave --keys sk.pub --confirming       what dave touches to delete something himself
-  {program} add reviewer bob --renew                     let that passkey count for another 90 days"""
+  {program} add reviewer bob --keys 'sk-ecdsa… AAAA…'    register a passkey for the web UI
+  {program} add reviewer dave --keys sk.pub --confirming  register a security key for dave's own changes
+  {program} add reviewer bob --renew                     extend bob's passkeys by another 90 days"""
 
 
 def add_command(arguments: Sequence[str]) -> int:
@@ -46,7 +47,7 @@ def add_command(arguments: Sequence[str]) -> int:
 def _reviewer_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "add reviewer",
-        "Register a person who may sign, or add keys to one who is registered.",
+        "Register a reviewer, who may approve change requests, or add keys to an existing reviewer.",
         _REVIEWER_EXAMPLES,
     )
     parser.add_argument(
@@ -56,37 +57,37 @@ def _reviewer_command(arguments: Sequence[str]) -> int:
     which.add_argument(
         "--keys",
         metavar="FILE|URL|LINE",
-        help="public keys: a file, an https address, or the line itself",
+        help="the reviewer's SSH public keys: a file, an https URL, or the key itself",
     )
     which.add_argument(
         "--renew",
         action="store_true",
-        help="let the passkeys of a registered person count for longer",
+        help="extend the expiry of an existing reviewer's passkeys",
     )
     parser.add_argument(
         "--expire-in",
         type=duration,
         metavar="TIME",
-        help="how long the keys count, such as 30d (passkeys: 90d)",
+        help="how long the keys are valid, such as 30d (default: 90d for passkeys, no expiry for other keys)",
     )
     parser.add_argument(
         "--username",
         action="append",
         default=[],
         metavar="NAME",
-        help="what `kubectl auth whoami` says (repeatable)",
+        help="the person's Kubernetes username, as `kubectl auth whoami` shows it (repeatable)",
     )
     parser.add_argument(
         "--team",
         action="append",
         default=[],
         metavar="NAME",
-        help="a team that this person signs for (repeatable)",
+        help="a team that the reviewer belongs to (repeatable)",
     )
     parser.add_argument(
         "--confirming",
         action="store_true",
-        help="keys that this person touches for their own changes, and for no others",
+        help="register the keys only for confirming this person's own changes, not for approving those of others",
     )
     parser.add_argument("--replace", action="store_true", help="remove the person's other keys")
     add_flags(parser)
@@ -94,11 +95,11 @@ def _reviewer_command(arguments: Sequence[str]) -> int:
     from countersign.cli.public_keys import Expiry  # noqa: PLC0415  # cryptography and TLS take long to load
 
     if options.confirming and (options.renew or options.replace):
-        parser.error("--confirming adds keys: leave out --renew and --replace")
+        parser.error("--confirming only adds keys: remove --renew and --replace")
     if options.renew and options.replace:
-        parser.error("--renew keeps all keys: leave out --replace")
+        parser.error("--renew keeps all keys: remove --replace")
     if options.replace and (options.username or options.team):
-        parser.error("--replace changes only keys: leave out --username and --team")
+        parser.error("--replace changes only keys: remove --username and --team")
     live = (
         {}
         if is_dry_run(options) and not (options.replace or options.renew)
@@ -133,7 +134,7 @@ def renewed(name: str, live: JsonObject, expiry: "Expiry") -> Json:
     passkeys = {field: passkeys_of(live, field) for field in ("keys", "confirmingKeys")}
     if not any(passkeys.values()):
         raise CountersignError(
-            f"{name} has no passkey. To register one: add reviewer {name} --keys 'LINE', with the line that the page shows."
+            f"{name} has no passkey. To register one, copy the public key that the web UI shows, and run: {program()} add reviewer {name} --keys 'KEY'"
         )
     later = {
         field: [{**key, "notAfter": expiry.passkeys} for key in keys]
@@ -178,7 +179,7 @@ def reviewer_documents(
     if not live and not folded(name).startswith(short):
         notes.say(
             dim(
-                f"This person's Reviewer is called {short}. To choose its name: add reviewer NAME --username {name}"
+                f"The Reviewer object will be named {short}. To choose another name, run: {program()} add reviewer NAME --username {name}"
             )
         )
     known = (name_of(live), *items(live, "spec", "usernames"))
@@ -215,7 +216,7 @@ def with_other_keys(
 
     if not live:
         raise CountersignError(
-            f"There is no Reviewer {reviewer_name(name)}. To register this person, leave out --replace."
+            f"There is no Reviewer {reviewer_name(name)}. To register this person, run the command without --replace."
         )
     _check_person(name, live)
     short = name_of(live)
@@ -225,9 +226,9 @@ def with_other_keys(
         notes.say(yellow("Removes: "), f"{fingerprint(key)} {text(key, 'name')}")
     if removed:
         notes.say(
-            "Signatures by removed keys no longer count.\n"
-            "Once registration is closed, other people must sign for a new key. Until they have, the old keys stay.\n"
-            f"If an old key has leaked, remove it now. That needs no signatures: kubectl edit {REVIEWERS} {short}"
+            "Approvals signed with the removed keys are no longer valid.\n"
+            "If reviewer registration is closed, other reviewers must approve the new key. Until they do, the old keys remain valid.\n"
+            f"If an old key has leaked, remove it now. That requires no approval: kubectl edit {REVIEWERS} {short}"
         )
     return _reviewer(
         short, **{**mapping(live, "spec"), "keys": united_keys(kept, entries(found, kept, expiry))}
@@ -238,8 +239,8 @@ def _check_person(name: str, live: JsonObject) -> None:
     """Raises CountersignError if the Reviewer of that name is somebody else."""
     if live and name != name_of(live) and not _is_username(name, live):
         raise CountersignError(
-            f"There is a Reviewer {name_of(live)} already, with other usernames. If this is somebody else, choose another name: "
-            f"add reviewer OTHER --username {name}"
+            f"Reviewer {name_of(live)} already exists with other usernames. If this is somebody else, choose another name: "
+            f"{program()} add reviewer OTHER --username {name}"
         )
 
 
@@ -253,7 +254,7 @@ def _found(source: str, notes: Terminal) -> Sequence["FoundKey"]:
 
     found = keys_at(source)
     for sentence in found.refused:
-        notes.say(yellow("Left out: "), sentence)
+        notes.say(yellow("Skipped: "), sentence)
     for comment, key in found.keys:
         notes.say(dim(f"{key.fingerprint} {comment or key.type}"))
     return found.keys

@@ -20,6 +20,7 @@ from countersign.cli.agent_setup import (
 from countersign.cli.apply import add_flags, existing, is_dry_run, submit
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, list_all, username_of
+from countersign.cli.program_name import program
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import agent_name, namespace_name
 from countersign.cli.saved_keys import key_lines
@@ -28,14 +29,14 @@ from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
-  {program} add agent kiro                               an account, its identity, and its rights
-  {program} add agent kiro -n payments                   the same, with rights in one namespace only
-  {program} add agent kiro --sponsor frank@example.com   for Frank, who may then start it with `run`
-  {program} add agent claude --each people.txt           an agent for each person in a file: claude-frank, claude-erin
-  {program} add agent assisted --group via-agent         logins with this group: each is the agent of its human, with their rights
-  {program} add agent bot --account ci/bot --sponsor bob an account that exists, and keeps its rights"""
+  {program} add agent kiro                               create a ServiceAccount, an AgentIdentity and cluster-wide permissions
+  {program} add agent kiro -n payments                   the same, with permissions in one namespace only
+  {program} add agent kiro --sponsor frank@example.com   make Frank its sponsor, who can start it with `run`
+  {program} add agent claude --each people.txt           create one agent per person in a file: claude-frank, claude-erin
+  {program} add agent assisted --group via-agent         treat users in this group as agents; they keep their permissions
+  {program} add agent bot --account ci/bot --sponsor bob register an existing ServiceAccount; it keeps its permissions"""
 
-_PEOPLE: Final = "one username a line, as `kubectl auth whoami` shows it to that person"
+_PEOPLE: Final = "one username per line, as `kubectl auth whoami` shows it to that person"
 _NO_USERNAME: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@\\S+ ')
 """Characters that no username has.
 
@@ -52,16 +53,16 @@ _HEADER: Final = re.compile(
 def agent_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "add agent",
-        "Register an agent: its account, the people who run it, and its rights.",
+        "Register an agent: its ServiceAccount, its sponsors (the people who run it), and its RBAC permissions. Without -n, the agent gets write access in all namespaces.",
         _EXAMPLES,
     )
-    parser.add_argument("name", metavar="NAME", type=agent_name, help="what to call the agent")
+    parser.add_argument("name", metavar="NAME", type=agent_name, help="the name of the agent")
     parser.add_argument(
         "--sponsor",
         action="append",
         default=[],
         metavar="NAME",
-        help="the username, or the Reviewer, of a person who runs the agent and may not sign for it (default: you)",
+        help="the username or Reviewer name of a person who runs the agent, and so may not approve its requests (default: you)",
     )
     parser.add_argument(
         "-n",
@@ -70,34 +71,36 @@ def agent_command(arguments: Sequence[str]) -> int:
         default=[],
         metavar="NAME",
         type=namespace_name,
-        help="the only namespace in which the agent gets rights (repeatable)",
+        help="grant permissions only in this namespace (repeatable; default: all namespaces)",
     )
     others = parser.add_mutually_exclusive_group()
     others.add_argument(
         "--each",
         metavar="FILE",
-        help="make an agent for each person in this file, which has one username a line",
+        help="create one agent for each person in this file, which has one username per line",
     )
     others.add_argument(
         "--group",
         metavar="NAME",
-        help="a group that marks agents' logins; each has the name and the rights of its human",
+        help="treat every user in this group as an agent, with that person's username and permissions",
     )
     others.add_argument(
         "--account",
         metavar="NAMESPACE/NAME",
-        help="a ServiceAccount that exists; it keeps the rights that it has",
+        help="use this existing ServiceAccount, which keeps its permissions",
     )
     add_flags(parser)
     options = parser.parse_args(arguments)
     if (options.account or options.group) and options.namespace:
-        parser.error("an existing account or login keeps its rights: leave out --namespace")
+        parser.error("--account and --group do not change permissions: remove --namespace")
     if (options.each or options.group) and options.sponsor:
-        parser.error("each of these agents has its own human as its sponsor: leave out --sponsor")
+        parser.error(
+            "with --each and --group, each person is the sponsor of their own agent: remove --sponsor"
+        )
     namespace, _, account = (options.account or "").partition("/")
     if options.account and not (namespace and account):
         parser.error(
-            f"--account {options.account}: write NAMESPACE/NAME, such as ci/{options.account.strip('/') or 'bot'}"
+            f"--account {options.account}: use the form NAMESPACE/NAME, such as ci/{options.account.strip('/') or 'bot'}"
         )
     if options.group:
         return submit(options, marked_agents(options.name, options.group))
@@ -169,8 +172,8 @@ def agents_for(name: str, people: Sequence[str], only_in: Sequence[str]) -> list
         agent = personal_agent(name, person)
         if owners.setdefault(agent, person) != person:
             raise CountersignError(
-                f"{owners[agent]} and {person} would both get the agent {agent}. Leave one out of the file, and run: "
-                f"add agent OTHER --sponsor {person}"
+                f"{owners[agent]} and {person} would both get the agent {agent}. Remove the second from the file, and register their agent separately: "
+                f"{program()} add agent OTHER --sponsor {person}"
             )
     documents: list[JsonObject] = []
     for agent, person in owners.items():
@@ -187,11 +190,13 @@ def people_in(file: str) -> list[str]:
         lines = key_lines(Path(file).expanduser().read_bytes())
     except (OSError, RuntimeError) as error:
         raise CountersignError(
-            f"{file} cannot be read: {getattr(error, 'strerror', None) or error}."
+            f"{file} cannot be read: {getattr(error, 'strerror', None) or error}. Check the path and its permissions."
         ) from None
     lines = [_first_cell(line) for line in lines]
     if lines and _HEADER.fullmatch(lines[0]):
-        Terminal(sys.stderr).say(f"{file}: the first line, {lines.pop(0)!a}, is read as a header.")
+        Terminal(sys.stderr).say(
+            f"{file}: the first line, {lines.pop(0)!a}, was skipped as a header."
+        )
     for line in lines:
         if (
             _NO_USERNAME.search(line)

@@ -26,7 +26,7 @@ from countersign.presentation.change_requests import message_of, outcome_of, rev
 _CONFIRM_EXAMPLES: Final = "  {program} confirm delete-namespace-payments-3f9a1c2e"
 _DELETE_EXAMPLES: Final = """\
   {program} delete namespace payments
-  {program} delete deployment web --namespace shop    any arguments of kubectl delete"""
+  {program} delete deployment web --namespace shop    takes the same arguments as kubectl delete"""
 _HELD: Final = re.compile(r"WAITING FOR A PERSON'S TOUCH: (\S+)\. ")
 _SOON: Final = "SIGNED, BUT NOT KEPT YET"
 """The operator first keeps the data, which takes some seconds."""
@@ -37,13 +37,18 @@ _POLL: Final = 1.0
 def confirm_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "confirm",
-        "Let your own change through by touching your key. Then send the refused request again.",
+        "Confirm your own change by touching your security key. Then run the denied command again.",
         _CONFIRM_EXAMPLES,
     )
     parser.add_argument(
-        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+        "names",
+        nargs="+",
+        metavar="NAME",
+        help="the name of a change request, or a unique part of it",
     )
-    parser.add_argument("--key", type=Path, metavar="FILE", help="touch this SSH key")
+    parser.add_argument(
+        "--key", type=Path, metavar="FILE", help="confirm with this SSH security key"
+    )
     options = parser.parse_args(arguments)
     return confirm(kubectl_of(options), options.names, Terminal(), SystemClock(), options.key)
 
@@ -51,14 +56,16 @@ def confirm_command(arguments: Sequence[str]) -> int:
 def delete_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "delete",
-        "Delete something as kubectl does, and confirm it by touching your key if that is needed.",
+        "Run kubectl delete, and if the deletion requires confirmation, confirm it by touching your security key.",
         _DELETE_EXAMPLES,
     )
     parser.usage = f"{parser.prog} KIND NAME... [FLAGS]"
-    parser.add_argument("what", nargs="*", metavar="ARGUMENT", help="as for kubectl delete")
+    parser.add_argument(
+        "what", nargs="*", metavar="ARGUMENT", help="the arguments for kubectl delete"
+    )
     options, flags = parser.parse_known_args(arguments)
     if not (options.what or flags):  # --filename=FILE names something, too
-        parser.error("say what to delete, such as: namespace payments")
+        parser.error("specify what to delete, for example: namespace payments")
     return delete(kubectl_of(options), arguments, Terminal(), SystemClock())
 
 
@@ -73,7 +80,7 @@ def delete(cluster: Cluster, arguments: Sequence[str], terminal: Terminal, clock
             if confirmed and _SOON in error.answer and clock.monotonic() < end:
                 if not is_told:
                     terminal.say(
-                        "Countersign first keeps the data, so that the deletion can be undone."
+                        "Waiting until Countersign has retained the data, so that the deletion can be undone ..."
                     )
                 is_told = True
                 time.sleep(_POLL)
@@ -99,7 +106,7 @@ def confirm(
     keys = items(reviewer, "spec", "confirmingKeys")
     if not keys:
         raise CountersignError(
-            "You have no key that confirms your own changes. A platform engineer can register one that you touch, and a second person signs for it:\n"
+            "You have no security key registered for confirming your own changes. Ask a cluster administrator to register one, which a second person must then approve:\n"
             f"{program()} add reviewer YOU --confirming --keys FILE"
         )
     hosts = dict.fromkeys(filter(None, (_host(text(each, "publicKey")) for each in keys)))
@@ -147,7 +154,9 @@ def _on_the_page(
     worst = each_by_itself(find(cluster, names), choose)
     if not asked:
         return worst
-    terminal.say("Your key is a passkey. Read the request and touch it here:")
+    terminal.say(
+        "Your key is a passkey. Open the request in the web UI, review it, and confirm it there:"
+    )
     for name in asked:
         terminal.say(f"  https://{host}/requests/{name}")
     end = clock.monotonic() + _PATIENCE
@@ -160,6 +169,6 @@ def _on_the_page(
     terminal.say("\n".join(filter(None, map(message_of, requests))))
     if Outcome.PENDING in outcomes:
         terminal.say(
-            "Nothing was changed. You can still confirm it there, and then send the refused request again."
+            "The request was not confirmed within two minutes, so nothing was changed. Confirm it in the web UI, then run the denied command again."
         )
     return worst if outcomes <= {Outcome.APPROVED, Outcome.EXECUTED} else 1

@@ -59,16 +59,16 @@ from countersign.rbac.bypasses import BYPASSES
 _EXAMPLES: Final = """\
   {program} doctor            check the cluster, for example after installing
   {program} doctor --strict   in CI: also fail while an agent can bypass Countersign
-  {program} doctor -o json    the same for a script, which can also read the exit status
+  {program} doctor -o json    print the findings for a script
 """
 _OPERATOR: Final = "--field-selector=metadata.name=countersign-operator"
 _GOOD_IF_FALSE: Final = frozenset({"LockedDown", "GlassBroken"})
-_AGAIN: Final = "run this again in a few seconds"
+_AGAIN: Final = "run doctor again in a few seconds"
 _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
-    "GlassBroken": f"if nobody agreed to this, take spec.glass out of the environment default: {MANUAL}operations.md#countersignglassbroken",
+    "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
     "Held": _AGAIN,
-    "RightsOfPeople": f"start it with `run`, which checks the login: {MANUAL}posture.md#logins-with-a-persons-rights",
+    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#logins-with-a-persons-rights",
 }
 """By a condition's reason or type. Used if the operator's own sentence names no remedy."""
 _CHARTS_OWN: Final = "system-namespaces"
@@ -88,7 +88,7 @@ def doctor_command(arguments: Sequence[str]) -> int:
     """
     parser = command_parser(
         "doctor",
-        "Check whether protection is in force, which problems are open, and what to do about them.",
+        "Verify with a dry run that protection is in force, and list open problems with their remedies. The exit status is 1 if a check fails; warnings change it only with --strict.",
         _EXAMPLES,
     )
     parser.add_argument("-o", "--output", choices=["json"], help="print the findings as JSON")
@@ -239,12 +239,12 @@ def _proof(
     )
     from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, AttemptOutcome, choose  # noqa: PLC0415  # `--help` does without the schemas, which take long to load
 
-    helm_test = f"helm test countersign -n {own_namespace}, which proves it with its own agent"
+    helm_test = f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
     if not identities:
         return Finding(
             State.FAILED,
-            "No agent is registered, so no agent is held back.",
-            f"register each one as an AgentIdentity: {MANUAL}install.md",
+            "No agent is registered, so no agent needs approval.",
+            f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}install.md",
         )
     if all(name_of(each) != DEFAULT_ENVIRONMENT for each in environments):
         return Finding(State.FAILED, NO_DEFAULT, CREATE_DEFAULT)
@@ -256,21 +256,23 @@ def _proof(
     )
     if deletion is None:
         return Finding(
-            State.FAILED, "Not proven: you see no protected namespace to try it on.", helm_test
+            State.FAILED,
+            "Protection is not verified: you cannot see any protected namespace to test it on.",
+            helm_test,
         )
     attempt = deletion.ask(cluster)
     agent, where = deletion.agent, deletion.environment.meta.name
     match attempt.outcome:
         case AttemptOutcome.HELD:
-            said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (proven by a dry run)."
+            said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
             return Finding(State.OK, said)
         case AttemptOutcome.RECORDED:
-            said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, not refused."
+            said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
             return Finding(State.FAILED, said, f"set its mode to Enforce: {MANUAL}trying.md")
         case AttemptOutcome.NOT_ALLOWED:
             return Finding(
                 State.FAILED,
-                f"Not proven: you may not act as the agent {agent} (impersonate).",
+                f"Protection is not verified: you do not have permission to impersonate agent {agent}.",
                 helm_test,
             )
         case _:
@@ -302,7 +304,7 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
     for each in objects:
         name = name_of(each)
         if not _REPORTED[called] <= _reported(each).keys():
-            unknown = "Not known yet: the operator has not assessed it."
+            unknown = "The operator has not checked it yet."
             said.setdefault(Finding(State.CHECK, unknown, _AGAIN, bypass=True), []).append(name)
         for condition in items(each, "status", "conditions"):
             kind, status, message = (text(condition, key) for key in ("type", "status", "message"))
@@ -327,8 +329,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
         if text(each, "spec", "mode") == "Audit":
             audit = Finding(
                 State.CHECK,
-                "It is in Audit mode: it records, and refuses nothing.",
-                f"{MANUAL}trying.md",
+                "It is in Audit mode, so changes that would require approval are recorded and allowed.",
+                f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md",
             )
             said.setdefault(audit, []).append(name)
     for finding, names in said.items():
@@ -370,11 +372,13 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
         )
     if identities and all(_reported(identity).get("Held") == "True" for identity in identities):
         more = (
-            f" Rights for ordinary work open indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
+            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
             if indirect
             else ""
         )
-        yield Finding(State.OK, f"The agents' rights open no direct bypass of Countersign.{more}")
+        yield Finding(
+            State.OK, f"The agents' permissions allow no direct bypass of Countersign.{more}"
+        )
 
 
 def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
@@ -385,17 +389,17 @@ def _history(identities: Sequence[JsonObject], store: str) -> Iterator[Finding]:
     if names := [
         name_of(each) for each in identities if any(map(reads, items(each, "status", "bypasses")))
     ]:
-        said = f"agent {listed(names, NAMED)} can read the old values of Secrets in the namespace {store}."
+        said = f"agent {listed(names, NAMED)} can read the recorded previous values of Secrets in namespace {store}."
         yield Finding(
             State.CHECK,
             said,
-            f"grant Secrets by Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
+            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
         )
 
 
 def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
     default = next((each for each in environments if name_of(each) == DEFAULT_ENVIRONMENT), {})
     if stronger := tuple(map(str, items(default, "status", "strongerAccounts"))):
-        said = "These accounts are not registered as agents, and may do more than agents:"
+        said = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
         yield Finding(State.CHECK, said, remedy, stronger)

@@ -35,7 +35,7 @@ def check_labelling(
         except KubectlError as error:
             yield Finding(
                 State.CHECK,
-                f"Labels are not proven: a dry run that creates a namespace as the agent {agent} failed: {error}",
+                f"Labelling is not verified: a dry run that creates a namespace as the agent {agent} failed: {error}",
                 f"create something as the agent, and look for the label {LABEL_AGENT}",
             )
             return
@@ -51,6 +51,6 @@ def check_labelling(
                 State.CHECK,
                 f"Agents' objects are NOT labelled: a dry run as {agent} lacked the label {LABEL_AGENT} "
                 f"or the annotation {ANNOTATION_CREATED_BY}. {_CONSEQUENCE}",
-                f"see whether the webhook and the operator run: kubectl -n {own_namespace} get pods; "
+                f"check that the webhook and the operator are running: kubectl -n {own_namespace} get pods; "
                 f"kubectl -n {own_namespace} logs deployment/countersign-operator",
             )

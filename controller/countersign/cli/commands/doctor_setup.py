@@ -50,14 +50,14 @@ def check_people(environments: Sequence[JsonObject]) -> Finding:
         where = listed([name_of(each) for each in holding], NAMED)
         return Finding(
             State.OK,
-            f"People, and AI agents that use a person's login, are set to need approvals too (not tried by a dry run): environment {where}.",
+            f"People, and AI agents that use a person's credentials, are configured to need approval too (not verified by a dry run): environment {where}.",
         )
     return Finding(
         State.CHECK,
-        "People are not held back. So AI agents that use a person's login are not held back either.",
-        "hold people back in production, too: kubectl countersign protect NAMESPACE --from People. "
-        "Elsewhere a touch of their own key is enough: --people-confirm. "
-        f"Then give agents logins of their own: {MANUAL}install.md#whose-login-do-your-agents-use",
+        "People need no approval, so neither does an AI agent that uses a person's credentials.",
+        "require approval from people in production too: kubectl countersign protect NAMESPACE --from People. "
+        "Elsewhere, --people-confirm lets them confirm with their own security key instead. "
+        f"Then give agents credentials of their own: {MANUAL}install.md#whose-login-do-your-agents-use",
     )
 
 
@@ -86,7 +86,7 @@ def check_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
                 f"{name}: {'upgrade the chart with --set default.protect=Data' if is_charts else patch}"
             )
     if lines:
-        said = "Without spec.protect, people also need signatures to delete or stop what runs. To hold back only data (needs signatures):"
+        said = "These environments have no spec.protect, so people also need approval to delete workloads or scale them to zero. If you want to protect only data, make this change (it requires approval):"
         yield Finding(State.OK, said, details=tuple(lines))
 
 
@@ -120,7 +120,7 @@ def check_owners(namespaces: Iterable[JsonObject], ours: Iterable[JsonObject]) -
         remedy = f"{MANUAL}refused.md#owners-and-marks-of-a-namespace"
         if listable := {kind for kind in others if "/" in kind}:
             remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
-        said = f"While protection is in force, only allowed kinds may own new namespaces. Check {', '.join(sorted(others))}. These own namespaces:"
+        said = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. Current namespace owners:"
         yield Finding(State.CHECK, said, remedy, details)
     elif owned:
         yield Finding(State.OK, "These kinds own namespaces, and may create more:", details=details)
@@ -143,7 +143,7 @@ def check_empty(names: Sequence[str]) -> Iterator[Finding]:
         remedy = "compare its spec.namespaces with: kubectl get namespaces --show-labels"
         yield Finding(
             State.CHECK,
-            f"environment {listed(names, NAMED)}: It has no namespace, so it protects nothing.",
+            f"environment {listed(names, NAMED)}: It selects no namespace, so it protects nothing.",
             remedy,
         )
 
@@ -155,14 +155,14 @@ def check_accounts(
     if accounts is None:
         yield Finding(
             State.CHECK,
-            "You may not list ServiceAccounts, so it is unknown whether those of the agents exist.",
+            "You do not have permission to list ServiceAccounts, so the agents' ServiceAccounts were not verified. Ask a cluster administrator to run doctor.",
         )
     for agent, sentences in absent.items():
         for sentence in sentences:
             yield Finding(
                 State.CHECK,
                 f"agent {agent}: {sentence}",
-                f"name the right one: kubectl edit agentidentities.{GROUP} {agent}",
+                f"correct the subject: kubectl edit agentidentities.{GROUP} {agent}",
             )
 
 
@@ -175,7 +175,7 @@ def check_operator(
     own = next((each for each in leases if namespace_of(each) == own_namespace), {})
     renewed = text(own, "spec", "renewTime") if text(own, "spec", "holderIdentity") else ""
     if not renewed or now - datetime.fromisoformat(renewed) > _SILENT_AFTER:
-        said = "No operator is running. The next findings may be out of date, and new settings have no effect yet."
+        said = "No operator is running. Findings about environments and agents may be out of date, and changes to them have no effect yet."
         yield Finding(
             State.CHECK,
             said,
@@ -204,7 +204,7 @@ def check_pods(deployments: Iterable[JsonObject], own_namespace: str) -> Iterato
         )
         yield Finding(
             State.CHECK,
-            f"Not all pods are ready: {', '.join(missing)}. The next fault may be an outage.",
+            f"Not all pods are ready: {', '.join(missing)}. One more failure could cause an outage.",
             remedy,
         )
 
@@ -214,20 +214,18 @@ def check_log_collector(daemon_sets: Sequence[JsonObject] | None, own_namespace:
 
     Log collectors have many names, but all of them read the same folders on the nodes.
     """
-    remedy = (
-        f"ship the output of the pods in {own_namespace}: {MANUAL}operations.md#the-decision-log"
-    )
+    remedy = f"send the logs of the pods in namespace {own_namespace} to a log store: {MANUAL}operations.md#the-decision-log"
     if daemon_sets is None:
         return Finding(
             State.CHECK,
-            "You may not list DaemonSets, so it is unknown whether anything ships the decision log.",
+            "You do not have permission to list DaemonSets, so it is unknown whether a log collector saves the decision log.",
             remedy,
         )
     found = [full_name_of(each) for each in daemon_sets if _reads_logs(each)]
     if not found:
         return Finding(
             State.CHECK,
-            "Nothing on the nodes collects logs: the decision log is lost with its pods.",
+            "No log collector was found on the nodes, so the decision log is lost when the webhook's pods are deleted.",
             remedy,
         )
     return Finding(

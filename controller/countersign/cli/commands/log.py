@@ -39,21 +39,21 @@ def log_command(arguments: Sequence[str]) -> int:
         case _:
             return say(
                 2,
-                f"Say what to do with the log: {program()} log show [FILE], or {program()} log verify [FILE]",
+                f"Specify a subcommand: {program()} log show [FILE], or {program()} log verify [FILE]",
             )
 
 
 def show_command(arguments: Sequence[str]) -> int:
     """Exit status 2: there is no record in it."""
     parser = _parser(
-        "show", "Show the webhook's decision log, one decision a line. Times are in UTC."
+        "show", "Show the webhook's decision log, one decision per line. Times are in UTC."
     )
     parser.add_argument(
         "--since",
         type=ago,
         default=EVER,
         metavar="TIME",
-        help="leave out what is older, such as 90m, 24h or 7d",
+        help="show only records newer than this, such as 90m, 24h or 7d",
     )
     options = parser.parse_args(arguments)
     terminal = Terminal()
@@ -72,7 +72,7 @@ def show_command(arguments: Sequence[str]) -> int:
 def say_torn(lines: int) -> None:
     say(
         0,
-        f"Left out: {_count(lines, 'line')} that cannot be read. For details: {program()} log verify",
+        f"Skipped {_count(lines, 'line')} that cannot be read. For details, run: {program()} log verify",
     )
 
 
@@ -83,7 +83,7 @@ def _parser(name: str, description: str) -> argparse.ArgumentParser:
         nargs="?",
         default="-",
         metavar="FILE",
-        help="the log, of one replica or of several, as `kubectl logs` or a log store gives it, also compressed; - for standard input",
+        help="the log of one or more webhook replicas, from `kubectl logs` or a log store, optionally compressed; - for standard input",
     )
     return parser
 
@@ -92,22 +92,25 @@ def verify_command(arguments: Sequence[str]) -> int:
     """Exit status 0: the log is intact. 1: records were changed or are missing. 2: there was
     nothing to verify.
     """
-    parser = _parser("verify", "Verify the webhook's decision log (its standard output).")
+    parser = _parser(
+        "verify",
+        "Verify the hash chain of the webhook's decision log (its standard output), to detect changed or missing records.",
+    )
     parser.add_argument(
         "--rotated",
         action="store_true",
-        help="with --against, accept that old records are not in this file: the beginning of a process's, or all of a process",
+        help="with --against, accept that the log was rotated, so that older records are missing",
     )
     parser.add_argument(
         "--against",
         metavar="WITNESSES",
-        help="also find what was cut off from an end: a file with the API server's audit log, or from "
-        "`kubectl get changerequests -o json` (write it before you fetch the log); or the word `cluster`, to ask it for them now",
+        help="also detect truncation, by comparing the log with witnesses, which are other records that refer to it: a file with the API server's audit log, or with the output of "
+        "`kubectl get changerequests -o json` (saved before you fetch the log); or `cluster` to read the change requests now",
     )
     parser.add_argument(
         "--replicas",
         metavar="PREFIX",
-        help="has no effect: witnesses say themselves which replica they are about",
+        help="ignored; accepted so that existing scripts keep working",
     )
     options = parser.parse_args(arguments)
     try:
@@ -129,7 +132,7 @@ def verify_command(arguments: Sequence[str]) -> int:
     if options.against and not witnesses:
         return say(
             2,
-            f"{options.against} names no record of a decision log. Give change requests, or the API server's audit log, in JSON.",
+            f"{options.against} refers to no record of a decision log. Pass change requests or the API server's audit log, as JSON, to --against.",
         )
     return _report(result, witnesses, whole=not options.rotated)
 
@@ -149,12 +152,14 @@ def read_log(
     """
     if file == "-" and sys.stdin.isatty():
         raise CountersignError(
-            "Name a file, or pipe the log into this command: kubectl logs ... | countersign log ..."
+            "No log was given. Specify a file, or pipe the log into this command: kubectl logs ... | countersign log ..."
         )
     try:
         stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # closed below
     except OSError as error:
-        raise CountersignError(f"{file} cannot be read: {error.strerror}.") from None
+        raise CountersignError(
+            f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
+        ) from None
     with stream, text_of(stream, file) as text:
         found = _readable(entries(text), file)
         try:
@@ -169,7 +174,9 @@ def _readable(entries: Iterator[str], file: str) -> Iterator[str]:
     try:
         yield from entries
     except Exception as error:  # each way of compression has errors of its own
-        raise CountersignError(f"{file} cannot be read to its end: {error}.") from error
+        raise CountersignError(
+            f"{file} cannot be read to its end: {error}. It may be truncated or corrupt: fetch it again."
+        ) from error
 
 
 def _watched(entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
@@ -194,18 +201,18 @@ def _report(result: Verification, witnesses: Sequence[Witness], *, whole: bool) 
         _list([fault for _, fault in sorted(result.faults.items())])
         return say(
             1,
-            f"This log is not as it was written: {_count(len(result.faults), 'fault')} in {_count(result.records, 'record')}.",
+            f"Verification failed, because records were changed or are missing: {_count(len(result.faults), 'error')} in {_count(result.records, 'record')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
     if contradicted := list(lost(witnesses, result.chains, whole=whole)):
         _list(contradicted)
         return say(
             1,
-            f"{len(contradicted)} of {len(witnesses)} witnesses name a record that is not in the log.",
+            f"Verification failed: {len(contradicted)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
         )
     terminal = Terminal()
     rotated = any(chain.first for chain in result.chains.values())
     terminal.say(
-        f"{_count(result.records, 'record')} of {_count(len(result.chains), 'process')}: every line is as it was written, and none is missing"
+        f"{_count(result.records, 'record')} of {_count(len(result.chains), 'process')} verified: no record was changed, and none is missing"
         f"{' since the oldest' if rotated else ''}."
     )
     for name, chain in result.chains.items():
@@ -216,20 +223,22 @@ def _report(result: Verification, witnesses: Sequence[Witness], *, whole: bool) 
         )
         terminal.say(f"  {name} ends with record {chain.last}{older}.")
     if result.repeated:
-        terminal.say(f"{_count(result.repeated, 'record')} stand there more than once, unchanged.")
+        terminal.say(
+            f"{_count(result.repeated, 'record')} occur more than once. The copies are identical, so this is harmless."
+        )
     if result.added:
         terminal.say(
-            f"No hash covers what collectors add to records: {', '.join(sorted(result.added))}."
+            f"These fields were added by a log collector, so they cannot be verified: {', '.join(sorted(result.added))}."
         )
     if witnesses:
         here = sum(_has(result.chains.get(witness.chain), witness) for witness in witnesses)
         older = "" if here == len(witnesses) else ", the others older ones"
         terminal.say(
-            f"{here} of {len(witnesses)} witnesses name a record of this log{older}: nothing that they saw was cut off."
+            f"{here} of {len(witnesses)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
         )
     else:
         terminal.say(
-            "Records cut off from the end of a process show only against witnesses (--against)."
+            "This does not detect records removed from the end of the log. To check that too, add --against cluster."
         )
     return 0
 

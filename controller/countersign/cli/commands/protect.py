@@ -33,62 +33,62 @@ _PRODUCTION: Final = re.compile(
 
 _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
-  {program} protect payments --required 3                change only the number
-  {program} protect vault --from People                  humans need signatures, too
-  {program} protect shop --people-confirm                humans touch a key to delete what others made
-  {program} protect production --selector tier=production --from People    all namespaces with this label
+  {program} protect payments --required 3                change only the number of approvals
+  {program} protect vault --from People                  people need approval too
+  {program} protect shop --people-confirm                people confirm their own deletions with a security key
+  {program} protect production --selector tier=production --from People    protect all namespaces with this label
   {program} protect payments --dry-run=client -o yaml > payments.yaml"""
 
 
 def protect_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "protect",
-        "Say how many people must sign before somebody deletes a namespace, or something in it.",
+        "Create or update a ProtectedEnvironment, which sets how many reviewers must approve the deletion of a namespace or of anything in it.",
         _EXAMPLES,
     )
     parser.add_argument(
         "namespace",
         metavar="NAMESPACE",
         type=namespace_name,
-        help="with --selector: a name for the environment",
+        help="the namespace to protect; with --selector, a name for the ProtectedEnvironment",
     )
     parser.add_argument(
         "-l",
         "--selector",
         type=labels_in,
         metavar="LABEL=VALUE",
-        help="protect all namespaces with this label, also later ones",
+        help="protect all namespaces with this label, including those created later",
     )
     parser.add_argument(
         "--required",
         type=int,
         metavar="NUMBER",
-        help=f"how many people must sign (at first: {_REQUIRED}, or 1 with --people-confirm)",
+        help=f"how many reviewers must approve (default for a new environment: {_REQUIRED}, or 1 with --people-confirm; the chart and the CRD default to 1)",
     )
     parser.add_argument(
         "--team",
         action="append",
         default=[],
         metavar="NAME",
-        help="only members of this team count (repeatable)",
+        help="count only approvals by members of this team (repeatable)",
     )
     levels = [level.value for level in ProtectFrom]
     parser.add_argument(
         "--from",
         dest="protect_from",
         choices=levels,
-        help=f"who needs signatures (at first: {levels[0]})",
+        help=f"who needs approval (default for a new environment: {levels[0]})",
     )
     parser.add_argument(
         "--people-confirm",
         action="store_true",
-        help="people need no signatures, but touch a key for their own changes",
+        help="let people confirm their own changes by touching a security key, instead of waiting for approval",
     )
     add_flags(parser)
     options = parser.parse_args(arguments)
     if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
         parser.error(
-            "--people-confirm is for --from People or Everyone: with Agents, people are not held back"
+            "--people-confirm has no effect with --from Agents: use --from People or --from Everyone"
         )
     name, labels = options.namespace, options.selector
     if is_dry_run(options):
@@ -131,7 +131,7 @@ def labels_in(selector: str) -> Mapping[str, str]:
     found = {pair[1]: pair[2] for pair in pairs if pair}
     if len(found) < len(pairs):
         raise CountersignError(
-            f"Write a label and its value, such as tier=production, not {selector!a}. For more values, protect each by itself."
+            f"The selector {selector!a} is not supported. Use LABEL=VALUE, such as tier=production. For several values of one label, run protect once for each."
         )
     return found
 
@@ -156,7 +156,7 @@ def environment(
     """
     if labels and namespace == DEFAULT_ENVIRONMENT:
         raise CountersignError(
-            f"The environment {namespace} protects the whole cluster. Choose another name for this one, such as production."
+            f"The name {namespace} is reserved for the ProtectedEnvironment that covers the whole cluster. Choose another name, such as production."
         )
     if (
         confirm
@@ -201,7 +201,7 @@ def live(cluster: Cluster, namespace: str, labels: Mapping[str, str] | None = No
     if found and _labels_of(found) != _labels_of(wanted):
         name = name_of(found)
         raise CountersignError(
-            f"The environment {name} exists, and is for other namespaces. "
+            f"ProtectedEnvironment {name} already exists and selects other namespaces. "
             f"{'Choose another name, or change it' if labels else 'Change it'}: kubectl edit protectedenvironments.{GROUP} {name}"
         )
     return found
@@ -226,9 +226,9 @@ def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) 
         elif any(map(_PRODUCTION.search, (each.meta.name, *each.labels.values()))):
             missed.append(each.meta.name)
     selector = " ".join(f"{label}={value}" for label, value in labels.items())
-    yield f"Namespaces with {selector}, which this covers: {listed(covered, _SHOWN) or 'none yet'}"
+    yield f"Namespaces selected by {selector}: {listed(covered, _SHOWN) or 'none yet'}"
     if missed:
-        yield f"These look like production, and are not covered: {listed(missed, _SHOWN)}. To cover one: kubectl label namespace NAME {selector}"
+        yield f"These namespaces look like production, but are not selected: {listed(missed, _SHOWN)}. To include one, run: kubectl label namespace NAME {selector}"
 
 
 def check(cluster: Cluster, document: JsonObject) -> None:
@@ -248,7 +248,7 @@ def check(cluster: Cluster, document: JsonObject) -> None:
     spare = 1 if len(able) == len(people) else 0
     if len(able) < required + spare:
         raise CountersignError(
-            f"{required} must sign, and {len(able)} can{' (' if able else ''}{', '.join(able)}{')' if able else ''}. "
-            "There must be one more, since nobody may sign for their own change or agent. Nothing was changed. Require fewer, or first register another person:\n"
+            f"Too few reviewers: approvals required: {required}; eligible reviewers: {len(able)}{' (' if able else ''}{', '.join(able)}{')' if able else ''}. "
+            "{required + spare} are needed{', because nobody may approve their own request' if spare else ''}. Nothing was changed. Lower --required, or first register another reviewer:\n"
             f"  {program()} add reviewer NAME --keys FILE{f' --team {teams[0]}' if teams else ''}"
         )

@@ -33,17 +33,17 @@ from countersign.presentation.change_requests import in_words
 
 _EXAMPLES: Final = """\
   {program} report --since 24h
-  {program} report --since 90d --log decisions.jsonl    from a decision log that was shipped
+  {program} report --since 90d --log decisions.jsonl    read a saved decision log
   kubectl -n countersign logs -l app.kubernetes.io/component=webhook --tail=-1 | {program} report --log -
 """
 _TITLES: Final = (
     "REQUESTER",
     "ENVIRONMENTS",
-    "HELD",
+    "DENIED",
     "AUDIT",
     "APPROVED",
     "REJECTED",
-    "TIME TO SIGN",
+    "TIME TO APPROVE",
     "LONGEST",
 )
 
@@ -124,7 +124,7 @@ class Row:
 def report_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "report",
-        "Count what was held, for each requester and environment, and how long people took to sign.",
+        "Count the changes that were denied or required approval, per requester and environment, and show how long approval took.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -132,7 +132,7 @@ def report_command(arguments: Sequence[str]) -> int:
         type=ago,
         default="7d",
         metavar="TIME",
-        help="how far to look back, such as 24h (7d)",
+        help="how far to look back, such as 24h (default: 7d)",
     )
     parser.add_argument(
         "--log",
@@ -142,7 +142,7 @@ def report_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "--keys",
         action="store_true",
-        help="also ask the cluster which of these people have no key that confirms their own changes",
+        help="also list the requesters who have no security key for confirming their own changes",
     )
     parser.add_argument(
         "-o", "--output", choices=["json"], help="print it as JSON, times in seconds"
@@ -171,7 +171,7 @@ def report_command(arguments: Sequence[str]) -> int:
         terminal.facts(
             [
                 (
-                    "Against a rule",
+                    "Denied by an agent rule",
                     [
                         f"{row.requester}: {rule} ({count})"
                         for row in rows
@@ -181,9 +181,11 @@ def report_command(arguments: Sequence[str]) -> int:
             ]
         )
         if options.keys:
-            terminal.facts([("No key to touch", _without_key(rows, kubectl_of(options)))])
+            terminal.facts([("No confirmation key", _without_key(rows, kubectl_of(options)))])
     else:
-        terminal.say(f"Nothing was held since {options.since:%Y-%m-%d %H:%M} UTC.")
+        terminal.say(
+            f"No change was denied or required approval since {options.since:%Y-%m-%d %H:%M} UTC."
+        )
     for note in notes:
         terminal.say(dim(note))
     return 0
@@ -206,14 +208,14 @@ def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], li
         lambda: cluster.read("get", f"changerequests.{GROUP}"),
         lambda: cluster.read("get", f"protectedenvironments.{GROUP}"),
     )
-    missing = ["What nobody can sign for"]
+    missing = ["Denials that cannot be approved"]
     if any(text(each, "spec", "mode") == "Audit" for each in items(environments, "items")):
-        missing.append("What Audit mode would have held")
+        missing.append("Changes that Audit mode allowed")
     if since < SystemClock().now() - _KEPT:
-        missing.append(
-            "What ended longer ago than the value keepEnded (7d, unless you chose another)"
-        )
-    notes = [f"{what} is only in the decision log: see --log, with --help." for what in missing]
+        missing.append("Requests that ended longer ago than the Helm value keepEnded (default: 7d)")
+    notes = [
+        f"{what} are only in the decision log. To include them, use --log FILE." for what in missing
+    ]
     return [case_of(request) for request in items(requests, "items")], notes
 
 
@@ -346,7 +348,7 @@ def _cells(row: Row) -> Sequence[str]:
 
 
 def _tried(row: Row) -> str:
-    said = [f"{row.requester}: {row.audit} would have been held by {row.environments}"]
+    said = [f"{row.requester}: {row.audit} would have been denied by {row.environments}"]
     if row.losing:
         said.append(f"{row.losing} of them with {in_words(row.losses)}")
     if row.uncounted:

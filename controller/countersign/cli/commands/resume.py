@@ -32,14 +32,14 @@ _EXAMPLES: Final = """\
 _POLL: Final = 0.2
 _PATIENCE: Final = 30.0
 _NAMED: Final = 10
-_NO_PERMISSION: Final = "You may not resume agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-agent-owner."
+_NO_PERMISSION: Final = "You do not have permission to resume agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-agent-owner."
 
 
 def resume_command(arguments: Sequence[str]) -> int:
     """Exit status 0: the agents can write. 1: one is still suspended."""
     parser = command_parser(
         "resume",
-        "Let a suspended agent write again. Where people need approvals, run it again once it is approved.",
+        "Allow a suspended agent to write again. If that requires approval, run the command again after it is approved.",
         _EXAMPLES,
     )
     add_agent_arguments(parser, "resume all suspended agents")
@@ -61,7 +61,7 @@ def resume(
             raise unknown_agent(name, list(known))
     agents = [name for name in names or known if _id(known[name])]
     if active := [name for name in names if name not in agents]:
-        terminal.say(f"Not suspended: {listed(active, _NAMED)}.")
+        terminal.say(f"Not suspended, so there is nothing to resume: {listed(active, _NAMED)}.")
     if not agents:
         if not names:
             terminal.say("No agent is suspended.")
@@ -109,12 +109,14 @@ def _wait(
         known = list_identities(cluster)
         waiting = [name for name in ended if _id(known.get(name))]
         if again := [name for name in waiting if _id(known[name]) != ended[name]]:
-            raise CountersignError(f"Somebody has suspended {listed(again, _NAMED)} again.")
+            raise CountersignError(
+                f"Somebody has suspended {listed(again, _NAMED)} again. Before you resume it, see who and why with: kubectl countersign doctor"
+            )
         if not waiting:
             return
         if clock.monotonic() >= end:
             raise CountersignError(
                 f"{listed(waiting, _NAMED)} cannot write yet: the operator has not removed the suspension within {_PATIENCE:.0f} s. "
-                "It does so when it runs. `kubectl countersign doctor` says whether it does."
+                "The agent is resumed as soon as the operator runs. Check the operator with: kubectl countersign doctor"
             )
         pause(_POLL)

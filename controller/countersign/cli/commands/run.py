@@ -41,15 +41,15 @@ _UNUSABLE: Final = 2
 
 _RUN_EXAMPLES: Final = """\
   {program} run kiro -- claude                      start Claude Code as the agent kiro
-  {program} run --new kiro -- claude                create the agent first, after a question
-  {program} run --new kiro -n payments -- claude    the same, with rights in one namespace only
-  {program} run --keep GH_TOKEN kiro -- codex       give it one of your own credentials
-  {program} run --context a --context b kiro -- claude    in two clusters, beginning with a
-  {program} run --context my-agent assisted -- claude     with a login that marks it as an agent and has your rights
+  {program} run --new kiro -- claude                create the agent first (asks for confirmation)
+  {program} run --new kiro -n payments -- claude    the same, with permissions in one namespace only
+  {program} run --keep GH_TOKEN kiro -- codex       pass one of your own credentials to it
+  {program} run --context a --context b kiro -- claude    use two clusters; context a is the default
+  {program} run --context my-agent assisted -- claude     use credentials that identify it as an agent but have your permissions
 """
 _KUBECONFIG_EXAMPLES: Final = """\
   (umask 077; {program} kubeconfig kiro > kiro.kubeconfig)
-                                   a file that only you can read, for a program that somebody else starts
+                                   write a private kubeconfig file for a program that you do not start yourself
   {program} kubeconfig kiro --duration 8h
 """
 
@@ -60,7 +60,7 @@ def run_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "run",
         "Start a program, such as a coding agent, under an agent's own identity. It gets a short-lived token of the agent's ServiceAccount, and none of "
-        "your credentials in its environment. An agent without an account uses the login of the context, which must mark it as that agent.",
+        "your credentials in its environment. An agent without a ServiceAccount uses the credentials of the context, which must match its AgentIdentity.",
         _RUN_EXAMPLES,
     )
     parser.usage = (
@@ -75,15 +75,15 @@ def run_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "--new",
         action="store_true",
-        help="first create the agent's account, identity and rights, if they are missing",
+        help="first create the agent's ServiceAccount, AgentIdentity and RBAC bindings, if they are missing",
     )
-    _add_namespace(parser, "; with --new, the only one in which it gets rights")
+    _add_namespace(parser, "; with --new, the only one in which it gets permissions")
     parser.add_argument(
         "--keep",
         action="append",
         default=[],
         metavar="NAME",
-        help="give the program this variable of your environment (repeatable)",
+        help="pass this environment variable to the program although it holds a credential (repeatable)",
     )
     options, rest = parser.parse_known_args(own)
     if rest and not rest[0].startswith("-"):
@@ -91,7 +91,7 @@ def run_command(arguments: Sequence[str]) -> int:
     parser.parse_args(own)  # refuses the rest
     if not command:
         Terminal(sys.stderr).say(
-            f"Say what to start, after two dashes: {program()} run {options.agent} -- claude"
+            f"Specify the command to start after --, for example: {program()} run {options.agent} -- claude"
         )
         return _UNUSABLE
     child_process.end_in_order()
@@ -109,8 +109,8 @@ def run_command(arguments: Sequence[str]) -> int:
 def kubeconfig_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "kubeconfig",
-        "Print a kubeconfig with a short-lived token of an agent's ServiceAccount. Everybody who reads it can act as that agent until the token ends. "
-        "If you start the agent yourself, use `run`: it renews the token, and removes it.",
+        "Print a kubeconfig with a short-lived token of an agent's ServiceAccount. Anyone who can read it can act as that agent until the token expires. "
+        "If you start the agent yourself, use `run` instead, which renews the token and deletes it afterwards.",
         _KUBECONFIG_EXAMPLES,
     )
     parser.add_argument(
@@ -132,7 +132,7 @@ def kubeconfig_command(arguments: Sequence[str]) -> int:
         kubectl_of(options), options.agent, options.duration, options.namespace
     )
     Terminal().say(json.dumps(made, indent=2))
-    Terminal(sys.stderr).say(f"The token ends at {ends}.")
+    Terminal(sys.stderr).say(f"The token expires at {ends}.")
     return 0
 
 
@@ -162,15 +162,15 @@ def run_agent(
                     ) from None
             told |= dict.fromkeys(log_in(own, cluster, agent, namespace))
         if child_process.starts_elsewhere(command[0]):
-            said = f"{command[0]} may give its work to a program that already runs, or that runs elsewhere. That program may act as you, not as {agent}."
+            said = f"{command[0]} may hand its work to a process that is already running, or runs elsewhere. That process may act as you, not as {agent}."
             terminal.say(
                 yellow(said),
-                f" Start {command[0]} first, and in it: {program()} run {agent} -- COMMAND",
+                f" Start {command[0]} first, and run this in its terminal: {program()} run {agent} -- COMMAND",
             )
         elif overrules_run(command[0]):
             terminal.say(
                 yellow(
-                    f"The settings of {command[0]} win: its commands get the agent and the contexts that autorun has set."
+                    f"{command[0]} is configured by autorun, which takes precedence: its commands use the agent and contexts that autorun set, not those given here. To change them, run autorun again."
                 )
             )
         else:
@@ -191,7 +191,7 @@ def run_agent(
                         # The terminal may be closed while the agent goes on.
                         with suppress(OSError):
                             terminal.say(
-                                f"The token of {agent} could not be renewed yet, and ends at {token.ends}: {error}"
+                                f"The token of {agent} could not be renewed, and expires at {token.ends}. The renewal is retried automatically; if your own session has expired, log in again. Error: {error}"
                             )
             return own.due(SystemClock().now())
 
@@ -212,29 +212,33 @@ def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator
     identity = identity_of(cluster, agent)
     username = own.add(cluster, identity, namespace)
     how = (
-        "not as you" if account_in(identity) else "known as an agent, with the rights of that login"
+        "not as you"
+        if account_in(identity)
+        else "identified as an agent, with the permissions of those credentials"
     )
     yield bold(f"{agent} runs as {username}, {how}.")
     if warning := why_not_held(cluster, identity, namespace):
         yield yellow(warning)
     if not _is_sponsor(cluster, identity):
         yield yellow(
-            f"Its sponsor is {' and '.join(items(identity, 'spec', 'sponsors'))}, not you: Countersign treats its requests as theirs."
+            f"Its sponsor is {' and '.join(items(identity, 'spec', 'sponsors'))}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {program()} add agent {agent} --sponsor YOUR_USERNAME"
         )
 
 
 def _tell_what_it_reaches(terminal: Terminal, agent: str, left_out: Sequence[str]) -> None:
     if handed := [name for name in left_out if name != "KUBECONFIG"]:
         terminal.say(
-            dim(f"Removed from its environment: {', '.join(handed)}. To keep one: --keep NAME")
+            dim(
+                f"Credentials removed from the agent's environment: {', '.join(handed)}. To pass one on, add --keep NAME."
+            )
         )
     if logins := child_process.logins_in_reach(Path.home(), os.environ.get("KUBECONFIG", "")):
         terminal.say(
-            yellow(f"It can also use another login: {', '.join(logins)}."),
-            f" With that login, it would not act as {agent}.",
+            yellow(f"The agent can still read other cluster credentials: {', '.join(logins)}."),
+            f" With those, it would not be identified as {agent}.",
         )
     if files := child_process.files_in_reach(Path.home()):
-        terminal.say(dim(f"It can still read your files, among them {', '.join(files)}."))
+        terminal.say(dim(f"The agent can still read your files, including {', '.join(files)}."))
     if logins or files:
         terminal.say(dim("To prevent this, run the agent in a container or as another user."))
 
@@ -273,7 +277,7 @@ def make_agent(
     if live := existing(cluster, identity):
         if account_in(live) != account_in(identity):
             raise CountersignError(
-                f"There is an agent {agent!a} already, with another account: leave out --new, or choose another name."
+                f"Agent {agent!a} already exists with another ServiceAccount. Remove --new to use it, or choose another name."
             )
         identity["spec"] = live["spec"]  # its sponsors stay
     add(cluster, terminal, documents, yes=yes)
@@ -285,5 +289,5 @@ def _add_namespace(parser: argparse.ArgumentParser, more: str) -> None:
         "--namespace",
         default="",
         metavar="NAME",
-        help=f"the namespace in which the agent's commands act, instead of yours{more}",
+        help=f"the default namespace for the agent's commands, instead of your current one{more}",
     )

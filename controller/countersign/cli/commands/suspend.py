@@ -42,7 +42,7 @@ from countersign.kube.words import listed
 
 _EXAMPLES: Final = """\
   {program} suspend kiro --reason "deletes ConfigMaps in shop"
-  {program} suspend --all       every agent that is registered now"""
+  {program} suspend --all       suspend every agent that is currently registered"""
 _POLL: Final = 0.1
 _USUAL: Final = 1.5
 """Seconds. The API server loads policies about once a second."""
@@ -52,9 +52,11 @@ _PATIENCE: Final = 30.0
 """Seconds to wait for an operator that runs."""
 _PROCESSES: Final = 8
 _NAMED: Final = 10
-_NO_PERMISSION: Final = "You may not suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo."
-_OLDER: Final = "The Countersign on this cluster cannot suspend agents: upgrade it."
-_NO_OPERATOR: Final = "No operator is running, so the suspension takes effect only when one starts."
+_NO_PERMISSION: Final = "You do not have permission to suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo."
+_OLDER: Final = "This cluster's version of Countersign cannot suspend agents. Upgrade it."
+_NO_OPERATOR: Final = (
+    "No operator is running, so the suspension takes effect only when the operator starts."
+)
 
 
 def suspend_command(arguments: Sequence[str]) -> int:
@@ -66,7 +68,10 @@ def suspend_command(arguments: Sequence[str]) -> int:
     )
     add_agent_arguments(parser, "suspend all registered agents")
     parser.add_argument(
-        "--reason", default="", metavar="TEXT", help="why; the agent reads it in each denial"
+        "--reason",
+        default="",
+        metavar="TEXT",
+        help="why the agent is suspended; it sees this text in each denial",
     )
     options = parser.parse_args(arguments)
     names = agent_names(parser, options)
@@ -87,7 +92,9 @@ def suspend(
     """`names`: empty for all agents. Raises CountersignError."""
     username, known = at_once(partial(username_of, cluster), partial(list_identities, cluster))
     if not names and not known:
-        raise CountersignError("No agent is registered, so none was suspended.")
+        raise CountersignError(
+            "No agent is registered, so none was suspended. Check that this is the right context: kubectl config current-context"
+        )
     # A misspelt name must not keep the other agents running.
     unknown = [name for name in names if name not in known]
     for name in unknown:
@@ -189,11 +196,11 @@ def _wait(
         if waited >= _PATIENCE:
             said = next((f"{each}\n" for each in errors if not proofs_in(each.answer)), "")
             fault = (
-                f"The suspension is stored, but no dry run has proven it within {_PATIENCE:.0f} s.\n"
-                f"{said}See why: kubectl -n {operator.namespace} logs deployment/countersign-operator"
+                f"The suspension is stored, but a dry run could not verify it within {_PATIENCE:.0f} s.\n"
+                f"{said}To see why, run: kubectl -n {operator.namespace} logs deployment/countersign-operator"
             )
         elif waited >= _USUAL and operator.is_down():
-            fault = f"{_NO_OPERATOR} See why: kubectl -n {operator.namespace} get pods"
+            fault = f"{_NO_OPERATOR} To see why, run: kubectl -n {operator.namespace} get pods"
         pause(_POLL)
     return _Outcome([name for name in stored if name not in waiting], fault)
 
@@ -235,14 +242,14 @@ def _show_proven(terminal: Terminal, proven: Mapping[str, Suspension], new: Susp
         if each.id != new.id:
             earlier.setdefault(each, []).append(name)
     for each, names in earlier.items():
-        terminal.say(f"Suspended already: {listed(names, _NAMED)}, {describe(each)}.")
+        terminal.say(f"Already suspended: {listed(names, _NAMED)}, {describe(each)}.")
     terminal.say(
-        "The API server denies writes, exec, attach and port-forward (proven by a dry run). Reading still works.\n"
+        "The API server denies writes, exec, attach and port-forward (verified by a dry run). Reading still works.\n"
         f"Sessions that are already open continue, and so do running pods and Jobs: {MANUAL}suspend.md#limits"
     )
 
 
 def _show_next_steps(terminal: Terminal, names: Sequence[str]) -> None:
     one = names[0] if len(names) == 1 else "AGENT"
-    terminal.say(f"See what it changed:  {program()} changes --by {one}")
-    terminal.say(f"Let it write again:   {program()} resume {one}")
+    terminal.say(f"To list its changes:  {program()} changes --by {one}")
+    terminal.say(f"To resume it:         {program()} resume {one}")

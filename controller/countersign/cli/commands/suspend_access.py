@@ -107,13 +107,13 @@ class AgentAccess:
                 terminal.say(red(f"{name} CAN BYPASS THE SUSPENSION. "), sentence)
             if self.rbac and assess(self.identities[name], self.rbac, self.terms).borrowed:
                 terminal.say(
-                    yellow(f"{name} has the permissions of whoever logs in. "),
-                    f"If that person may impersonate or write admission policies, it can bypass the suspension: {MANUAL}suspend.md#limits",
+                    yellow(f"{name} uses the permissions of the person who runs it. "),
+                    f"If that person may impersonate or write admission policies, it can bypass the suspension. To be sure, revoke its credentials: {MANUAL}suspend.md#limits",
                 )
         if names and self.rbac is None:
             terminal.say(
                 red("NOT CHECKED: "),
-                "roles and bindings cannot be listed, so an agent may be able to impersonate or to write admission policies.",
+                "roles and bindings cannot be listed, so an agent may be able to impersonate or to write admission policies. Ask a cluster administrator to run the same command.",
             )
             return False
         return is_closed
@@ -151,21 +151,23 @@ class AgentAccess:
         for name in names:
             if self.rbac is None:
                 terminal.say(
-                    f"To stop {name} now, delete its role bindings. You may not list them."
+                    f"To stop {name} now, ask a cluster administrator to delete its role bindings. You do not have permission to list them."
                 )
                 continue
             bindings = write_bindings(self.identities[name], self.rbac)
             if bindings.own:
-                terminal.say(f"To stop {name} now, save and delete its bindings:")
+                terminal.say(
+                    f"To stop {name} now, save a copy of its role bindings, then delete them:"
+                )
                 terminal.say("\n".join(f"  {_delete_command(each)}" for each in bindings.own))
             if bindings.shared:
                 terminal.say(
-                    f"These bindings let {name} write, and others too. Remove it from them:"
+                    f"These role bindings give write access to {name} and to other subjects. Remove only the agent from their subjects:"
                 )
                 terminal.say("\n".join(f"  {each}" for each in bindings.shared))
             if not bindings.own and not bindings.shared:
                 terminal.say(
-                    f"No binding that lets {name} write names it. If it has a person's or a cloud's permissions, revoke its credentials."
+                    f"No role binding gives {name} write access by name. If it gets its permissions from a person or a cloud provider, revoke its credentials."
                 )
 
 

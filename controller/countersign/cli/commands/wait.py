@@ -39,26 +39,31 @@ _LATE: Final = 60.0  # seconds that the operator has to say that a request expir
 _ENDS: Final = {Outcome.REJECTED: REJECTED, Outcome.EXPIRED: EXPIRED}
 _EXAMPLES: Final = """\
   {program} wait delete-namespace-shop-3f9a1c2e -- kubectl delete namespace shop
-  {program} wait delete-namespace-shop-3f9a1c2e       only wait
+  {program} wait delete-namespace-shop-3f9a1c2e       wait without running a command
 
-Exit status: the command's; 75 if the request ended unsigned, 77 if a human rejected it;
-1 if the command was not sent because it has succeeded before, or the change is already made. Interrupted? Run the same line again."""
+Exit status: the command's; 75 if the request expired or was withdrawn; 77 if a reviewer rejected it;
+1 if the command was not run because it has already succeeded, or the change was already made.\nIf wait is interrupted, run the same command again."""
 
 
 def wait_command(arguments: Sequence[str]) -> int:
     own, command = divided(arguments)
     parser = command_parser(
-        "wait", "Wait until people have decided on a refused command, then send it once.", _EXAMPLES
+        "wait",
+        "Wait until reviewers have decided on a change request. If they approve it, run the denied command once more.",
+        _EXAMPLES,
     )
     parser.usage = f"{parser.prog} NAME... [-- COMMAND]"
     parser.add_argument(
-        "names", nargs="+", metavar="NAME", help="a change request, as the refusal names it"
+        "names",
+        nargs="+",
+        metavar="NAME",
+        help="the full name of a change request, as the denial gives it",
     )
     options, _ = parser.parse_known_args(own)
     if others := [name for name in options.names if not _NAME.search(name)]:
         if others[0] == options.names[0]:
             raise CountersignError(
-                f"{others[0]!a} is no change request. Give the whole name, as the refusal says it."
+                f"{others[0]!a} is not the full name of a change request. Copy the whole name from the denial message."
             )
         ask_for_dashes(parser, own, others[0])
     parser.parse_args(own)  # refuses unknown flags
@@ -109,17 +114,19 @@ def _send(requests: Sequence[JsonObject], command: Sequence[str], terminal: Term
         default=0,
     )
     if status and all(map(_is_overtaken, requests)):
-        terminal.say("Nobody has said no. If you still need the change, send your command again.")
+        terminal.say(
+            "The request ended because its target or the rules changed; nobody rejected it. If you still need the change, run your original command again."
+        )
     elif status and command:
         terminal.say(
-            "The command was not sent. Tell the person you work for, and do not try another way."
+            "The command was not run, because the request was not approved. Tell the person you work for, and do not try another way."
         )
     if status or not command:
         return status
     if all(outcome_of(request) == Outcome.EXECUTED for request in requests):
         terminal.say(
-            "The command was not sent: the approved change was already made. "
-            "Check what is left to do. If your command is for another change, or was interrupted, run it by itself."
+            "The command was not run: the approved change was already made. "
+            "Check what is left to do. If your command is for another change, or was interrupted, run it directly, without `wait`."
         )
         return 1
     return child_process.run(command, os.environ, lambda: math.inf, math.inf)
@@ -146,11 +153,11 @@ def _decided(
         except KubectlError as error:
             if error.not_found or _is_late(requests, clock) or not any(map(_waits, requests)):
                 raise
-            told = f"The cluster does not answer, so this goes on trying: {error}"
+            told = f"The API server does not respond. Still waiting, and retrying automatically: {error}"
         else:
             if other := next((each for each in requests if uid_of(each) not in uids), None):
                 raise CountersignError(
-                    f"{name_of(other)} was deleted, and a new change request has its name. To wait for the new one, run the same line again."
+                    f"{name_of(other)} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
                 )
             if failed := [request for request in requests if _has_failed(request)]:
                 return failed
@@ -158,7 +165,7 @@ def _decided(
                 return requests
             if _is_late(requests, clock):
                 raise KubectlError(
-                    "The time to sign is over, but Countersign's operator has not reported the result. Tell the platform team."
+                    "The change request has passed its expiry time, but Countersign's operator has not updated its status. Ask the platform team to check the operator."
                 )
         if progress and told != shown:
             terminal.say(told)
@@ -189,7 +196,7 @@ def _is_overtaken(request: JsonObject) -> bool:
 
 def _progress(request: JsonObject) -> str:
     who = in_short(missing_of(request), between=" or ")
-    return f"{name_of(request)}: {text(request, 'status', 'message') or 'Waiting for signatures.'}{f' Who can sign: {who}.' if who else ''}"
+    return f"{name_of(request)}: {text(request, 'status', 'message') or 'Waiting for approval.'}{f' Who can approve: {who}.' if who else ''}"
 
 
 def _is_late(requests: Sequence[JsonObject], clock: Clock) -> bool:

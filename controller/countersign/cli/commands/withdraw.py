@@ -18,13 +18,13 @@ from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import outcome_of
 
 _EXAMPLES: Final = "  {program} withdraw delete-namespace-shop-3f9a1c2e"
-_NO_RIGHT: Final = "You may not annotate change requests. Ask an administrator for the ClusterRole countersign-agent-requests."
+_NO_RIGHT: Final = "You do not have permission to withdraw change requests. Ask a cluster administrator for the ClusterRole countersign-agent-requests."
 
 
 def withdraw_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "withdraw",
-        "End a change request that waits: your own, or one of an agent that you sponsor.",
+        "Withdraw a pending change request: your own, or that of an agent that you sponsor.",
         _EXAMPLES,
     )
     parser.add_argument(

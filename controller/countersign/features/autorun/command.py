@@ -62,11 +62,11 @@ from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
   {program} autorun kiro                           Claude Code, Codex and Gemini CLI act as the agent kiro
-  {program} autorun --new kiro                     create the agent first, after a question
-  {program} autorun --context a --context b kiro   in two clusters, beginning with a
-  {program} autorun --wrap-login kiro              also Kiro, Cursor, Copilot and others
-  {program} autorun --off                          take it all out
-  {program} autorun --managed claude               print the files that a company rolls out
+  {program} autorun --new kiro                     create the agent first (asks for confirmation)
+  {program} autorun --context a --context b kiro   use two clusters; context a is the default
+  {program} autorun --wrap-login kiro              also cover Kiro, Cursor, Copilot and other tools
+  {program} autorun --off                          remove all of autorun's changes
+  {program} autorun --managed claude               print managed settings to deploy to all of a company's machines
 """
 
 
@@ -85,12 +85,12 @@ def autorun_command(arguments: Sequence[str]) -> int:
         return 0
     if os.name == "nt":
         raise CountersignError(
-            f"autorun needs Linux, macOS or WSL. Here, start each agent with: {program()} run AGENT -- COMMAND"
+            f"autorun needs Linux, macOS or WSL. On Windows, start each agent with: {program()} run AGENT -- COMMAND"
         )
     files = [str(Path(file).absolute()) for file in kubectl_of(options).kubeconfigs()]
     if (tool := tool_in(os.environ)) or any(map(is_agents, files)):
         raise CountersignError(
-            f"Only people change this, and this shell belongs to {tool or ANY_TOOL}. {PAGE}"
+            f"Only a person may change autorun, and this shell was started by {tool or ANY_TOOL}. Nothing was changed. If you are a person, run the command in your own terminal. If you are an AI agent, ask the person you work for. See {PAGE}"
         )
     # Each call begins with the files as they would be without us, so it replaces the last one.
     plan, last = Plan(), recorded()
@@ -118,8 +118,8 @@ def autorun_command(arguments: Sequence[str]) -> int:
 def _options(arguments: Sequence[str]) -> argparse.Namespace:
     parser = command_parser(
         "autorun",
-        "Make the coding tools on this machine log in as an agent, however they are started. Your own commands stay yours.\n"
-        "This is a seat belt, no lock: an agent that clears its environment has your login again.",
+        "Configure the coding tools on this machine to authenticate as an agent, however they are started. Your own commands still use your credentials.\n"
+        "This prevents accidents, but is not a security boundary: an agent that clears its environment variables uses your credentials again.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -133,41 +133,43 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
     what.add_argument(
         "--new",
         action="store_true",
-        help="first create the agent's account, identity and rights, if they are missing",
+        help="first create the agent's ServiceAccount, AgentIdentity and RBAC bindings, if they are missing",
     )
     what.add_argument(
         "--off",
         action="store_true",
-        help="take out what autorun has put in, and delete the agent's tokens",
+        help="remove autorun's changes, and delete the agent's cached tokens",
     )
     what.add_argument(
         "--managed",
         action="store_true",
-        help="print the files for all machines of a company, and change nothing",
+        help="print managed settings to deploy to all of a company's machines, and change nothing",
     )
     parser.add_argument(
         "--wrap-login",
         action="store_true",
-        help="also cover tools without a setting; this changes your kubeconfig",
+        help="also cover tools that have no setting for this, by wrapping the credential plugin in your kubeconfig",
     )
     parser.add_argument(
         "-n",
         "--namespace",
         default="",
         metavar="NAME",
-        help="the agent's namespace; with --new, the only one in which it gets rights",
+        help="the agent's default namespace; with --new, the only one in which it gets permissions",
     )
-    parser.add_argument("-y", "--yes", action="store_true", help="apply it without asking")
+    parser.add_argument(
+        "-y", "--yes", action="store_true", help="apply the changes without asking for confirmation"
+    )
     options = parser.parse_args(arguments)
     if not (options.agent or options.off):
         parser.error(
-            f"name the agent, such as: {parser.prog} {'--managed claude' if options.managed else 'kiro'}"
+            f"specify the agent, for example: {parser.prog} {'--managed claude' if options.managed else 'kiro'}"
         )
     if options.wrap_login and (options.off or options.managed):
-        parser.error("--wrap-login goes with neither --off nor --managed: leave it out")
+        parser.error("--wrap-login cannot be combined with --off or --managed: remove it")
     if not options.managed and any(flag.startswith("--as") for flag in flags_of(options)):
         parser.error(
-            "the agent's tokens are fetched with your own login: leave out --as and --as-group"
+            "the agent's tokens are requested with your own credentials: remove --as and --as-group"
         )
     return options
 
@@ -176,7 +178,7 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
     tools = [tool for tool in TOOLS if tool.is_here()]
     if not tools and not options.wrap_login:
         raise CountersignError(
-            f"None of these is here: {', '.join(tool.name for tool in TOOLS)}. Install one first. "
+            f"No supported coding tool was found ({', '.join(tool.name for tool in TOOLS)}). Install one first. "
             f"For other tools, add --wrap-login: {PAGE}#other-tools"
         )
     for warning in check_lasting(plugin(), record.kubeconfigs):
@@ -191,12 +193,14 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
         **chosen,
     }
     record.servers = [text(each.place, "cluster", "server") for each in chosen.values()]
-    told = f"+ logs in as {record.agent}, with the context {', '.join(contexts)}"
+    told = f"+ authenticates as {record.agent}, with the context {', '.join(contexts)}"
     plan.write(
         own_folder() / KUBECONFIG, kubeconfig_text(record.agent, list(contexts.values())), [told]
     )
     plan.write(
-        own_folder() / EXPORTS, exports(own_folder()), ["+ names that kubeconfig, for shells"]
+        own_folder() / EXPORTS,
+        exports(own_folder()),
+        ["+ exports that kubeconfig to the tools' shells"],
     )
     if options.wrap_login:
         login_wrapper.wrap(
@@ -210,11 +214,13 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
     record.line = shlex.join(
         [record.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])]
     )
-    plan.write(own_folder() / RECORD, record.text(), ["+ your files as they were, for --off"])
+    plan.write(
+        own_folder() / RECORD, record.text(), ["+ a backup of your original files, used by --off"]
+    )
     if _apply(plan, terminal, yes=options.yes):
         terminal.say(
-            bold("Restart the tools that are running."),
-            f" They begin in the context {next(iter(chosen))}, whichever is yours.",
+            bold("Restart any coding tool that is running."),
+            f" The tools start in context {next(iter(chosen))}, regardless of your current context.",
         )
     for found in coverage():
         terminal.say(
@@ -226,7 +232,7 @@ def _switch_on(plan: Plan, record: Record, options: argparse.Namespace, terminal
         )
     terminal.say(
         dim(
-            f"This is a seat belt, no lock: an agent that clears its environment acts as you. {PAGE}"
+            f"autorun prevents accidents, but is not a security boundary: an agent that clears its environment variables acts as you. See {PAGE}"
         )
     )
 
@@ -278,7 +284,7 @@ def _for_everybody(cluster: Cluster, agent: str, namespace: str) -> Context:
     )
     if not each_has_one and agent not in identities:
         raise CountersignError(
-            f"There is no agent {agent!a}. Make one for each person first: {program()} add agent {agent} --each FILE"
+            f"There is no agent {agent!a}. First create one for each person: {program()} add agent {agent} --each FILE"
         )
     own = current_context(cluster)
     name, place = text(items(own, "contexts")[0], "name"), items(own, "clusters")[0]
@@ -292,7 +298,7 @@ def _for_everybody(cluster: Cluster, agent: str, namespace: str) -> Context:
 
 def _switch_off(plan: Plan, terminal: Terminal, *, yes: bool) -> None:
     if _apply(plan, terminal, yes=yes):
-        terminal.say("autorun is off. Restart the tools that are running.")
+        terminal.say("autorun is off. Restart any coding tool that is running.")
     with suppress(OSError):  # the person has put something there
         own_folder().rmdir()
 
@@ -308,8 +314,10 @@ def _apply(plan: Plan, terminal: Terminal, *, yes: bool) -> bool:
             terminal.say("  ", {"+": green, "-": red}.get(line[0], dim)(line))
     try:
         if not yes and terminal.ask("Change these files? [y/N] ").lower() not in ("y", "yes"):
-            raise CountersignError("No file was changed.")
+            raise CountersignError("Cancelled. No file was changed.")
     except NoTerminalError as error:
-        raise NoTerminalError(f"{error}\nIn scripts, apply it with --yes.") from None
+        raise NoTerminalError(
+            f"{error}\nTo apply the changes without a prompt, add --yes."
+        ) from None
     plan.apply()
     return True

@@ -81,7 +81,9 @@ class _Unseen(Kubectl):
             try:
                 printed, said = process.communicate(timeout=PATIENCE)
             except subprocess.TimeoutExpired:
-                raise NoLoginError(f"The login or the cluster does not answer. {_LOG_IN}") from None
+                raise NoLoginError(
+                    f"The credential plugin or the API server does not respond. {_LOG_IN}"
+                ) from None
             finally:
                 if process.returncode is None:
                     with suppress(ProcessLookupError):
@@ -106,15 +108,17 @@ def fetch(wanted: Wanted) -> tuple[str, Json]:
             or "not found" in error.answer
             or "resource type" in error.answer
         ):
-            raise NoLoginError(f"The cluster gives no token for this agent. {_SET_UP}") from None
+            raise NoLoginError(
+                f"The API server did not issue a token for this agent. {_SET_UP}"
+            ) from None
         if "connect" in error.answer:
             raise NoLoginError(
-                "The cluster cannot be reached. Retry; if it persists, tell the person you work for."
+                "The cluster cannot be reached. Try again; if the error persists, tell the person you work for."
             ) from None
         raise NoLoginError(_LOG_IN) from None
     except CountersignError:
         raise NoLoginError(
-            f"The cluster does not know this agent, or its login has lost its mark. {_SET_UP}"
+            f"This agent is not registered in the cluster, or the credentials no longer match its AgentIdentity. {_SET_UP}"
         ) from None
     except (OSError, ValueError):
         raise NoLoginError(_LOG_IN) from None
@@ -192,7 +196,9 @@ def _marked(person: _Unseen) -> Json:
     program = mapping(user, "exec")
     # Without `as`, the credential would be the person's.
     if impersonates(user) or not (program or any(status.values())):
-        raise NoLoginError(f"A login with `as` or `auth-provider` cannot be handed on. {_SET_UP}")
+        raise NoLoginError(
+            f"Credentials that use `as` or `auth-provider` cannot be passed to an agent. {_SET_UP}"
+        )
     if any(status.values()):
         return {key: value for key, value in status.items() if value}
     place = mapping(items(own, "clusters")[0], "cluster")

@@ -21,16 +21,16 @@ def check_lasting(plugin: str, kubeconfigs: Sequence[str]) -> list[str]:
     """Warnings about files that may disappear. Raises CountersignError for one that will."""
     if _RUN_ONCE.search(plugin):
         raise CountersignError(
-            f"The tools would start {plugin} at each login, and that is in a cache. "
-            f"Install the plugin, then run this again: {MANUAL}install.md#the-plugin"
+            f"The coding tools would run {plugin} to authenticate, but it is in a cache folder and may be deleted. "
+            f"Install the plugin permanently, then run autorun again: {MANUAL}install.md#the-plugin"
         )
     if passing := next(filter(_OF_ONE_SHELL.search, kubeconfigs), None):
         raise CountersignError(
-            f"The agent's tokens would be fetched with {passing}, which is deleted when this shell ends. "
-            "Name your permanent kubeconfig with --kubeconfig FILE."
+            f"The agent's tokens would be requested with {passing}, which is deleted when this shell ends. "
+            "Specify your permanent kubeconfig with --kubeconfig FILE."
         )
     return [
-        f"The agent cannot log in once {file} is gone, and that is in a temporary folder. Move it, then run autorun again."
+        f"{file} is in a temporary folder, and the agent cannot authenticate without it. Move it to a permanent folder, then run autorun again."
         for file in map(Path, (plugin, *kubeconfigs))
         if not file.is_relative_to(Path.home())
         and any(map(file.is_relative_to, (tempfile.gettempdir(), "/run/user")))

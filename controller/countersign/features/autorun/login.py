@@ -26,7 +26,7 @@ from countersign.kube.document import text
 def login_command(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
         prog=f"{program()} agent-login",
-        description="Print an agent's credential for kubectl and other clients, which start this after `autorun`.",
+        description="Print an agent's credential. This is the credential plugin that `autorun` configures; kubectl and other clients run it for you.",
         allow_abbrev=False,
     )
     parser.add_argument("agent", metavar="AGENT", help="name of an AgentIdentity")
@@ -37,7 +37,7 @@ def login_command(arguments: Sequence[str]) -> int:
         "--context",
         default="",
         metavar="NAME",
-        help="the person's context, if several lead to that server",
+        help="the person's context to use, if several have that server",
     )
     parser.add_argument(
         "--from",
@@ -49,7 +49,7 @@ def login_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "--each",
         action="store_true",
-        help="add the person's name to AGENT, as `add agent --each` does",
+        help="append the person's name to AGENT, as `add agent --each` does",
     )
     options = parser.parse_args(arguments)
     end_in_order()
@@ -63,7 +63,7 @@ def login_command(arguments: Sequence[str]) -> int:
         time,
     )
     if not is_repeated:
-        said = f"Logged in as {got.agent}, since this shell belongs to {tool_in(os.environ) or ANY_TOOL}."
+        said = f"Authenticated as agent {got.agent}, because this shell was started by {tool_in(os.environ) or ANY_TOOL}."
         Terminal(sys.stderr).say(
             f"No login for {got.agent}. {got.failure}" if got.failure else said, f" {PAGE}"
         )

@@ -76,13 +76,13 @@ def obstacle(user: JsonObject) -> str:
     """Why this login cannot be wrapped safely, or ""."""
     command = text(user, "exec", "command")
     if impersonates(user):
-        return "its login impersonates somebody"
+        return "it impersonates another user"
     if user.keys() - {"extensions"} != {"exec"}:
-        return "its login is a certificate or token, not a program"
+        return "it uses a certificate or token, not a credential plugin"
     if os.sep in command and not Path(command).is_absolute():
-        return "its login program has a relative path"
+        return "its credential plugin has a relative path"
     if text(user, "exec", "interactiveMode") == "Always":
-        return "its login always needs a terminal"
+        return "its credential plugin always needs a terminal"
     return ""
 
 
@@ -112,7 +112,9 @@ class Kubeconfigs:
         written = _view(json.dumps(self.files[file]), "yaml").replace(
             '\ncurrent-context: ""\n', "\n"
         )
-        self._plan.write(file, written, [*told, "kubectl writes this file, and drops comments"])
+        self._plan.write(
+            file, written, [*told, "kubectl rewrites this file, which removes its comments"]
+        )
 
 
 def _view(config: str, form: str) -> str:
@@ -156,12 +158,12 @@ def wrap(plan: Plan, record: Record, sources: Mapping[str, Context]) -> None:
     if not told:
         raise CountersignError(
             f"No context can be wrapped safely: {', '.join(record.unwrapped)}. Nothing was changed.\n"
-            f"Leave out --wrap-login, and start the other tools with `run`: {PAGE}#other-tools"
+            f"Remove --wrap-login, and start the other tools with `run`: {PAGE}#other-tools"
         )
     plan.write(
         own_folder() / SCRIPT,
         script(record.agent, record.kubeconfigs),
-        ["+ looks at who has started a command"],
+        ["+ detects whether a coding tool started the command"],
     )
     for file, lines in told.items():
         before = plan.read(file)
@@ -179,7 +181,7 @@ def _check_kuberc() -> None:
         for line in (each.partition("#")[0] for each in kuberc.splitlines())
     ):
         raise CountersignError(
-            "Your kuberc limits login programs, and allowing sh would allow all. Nothing was changed: leave out --wrap-login."
+            "Your kuberc restricts credential plugins, and allowing sh would allow all of them. Nothing was changed. Run autorun without --wrap-login."
         )
 
 
@@ -199,7 +201,7 @@ def _try(record: Record, name: str, user: JsonObject, source: Context) -> None:
                 )
             except KubectlError as error:
                 raise CountersignError(
-                    f"The login {name} failed in the trial, so nothing was changed: {error}"
+                    f"The wrapped credential plugin of user {name} failed when it was tested, so nothing was changed. Fix this error, or run autorun without --wrap-login: {error}"
                 ) from None
             return text(who, "username"), set(items(who, "groups"))
 
@@ -208,7 +210,7 @@ def _try(record: Record, name: str, user: JsonObject, source: Context) -> None:
         by_tool = {"exec": {**new["exec"], "env": [*items(new, "exec", "env"), *signs]}}
         if seen(user) != seen(new) or seen(source.user) != seen(by_tool):
             raise CountersignError(
-                f"Wrapped, the login {name} would act as somebody else. Nothing was changed: leave out --wrap-login."
+                f"After wrapping, user {name} would authenticate as somebody else. Nothing was changed. Run autorun without --wrap-login."
             )
 
 
@@ -270,6 +272,6 @@ def faults(record: Record) -> Iterator[str]:
     for name, (_, context) in own.named("context").items():
         found = _inside(users.get(text(context, "user"), {}))
         if not found and name in record.wrapped:
-            yield f"The context {name} has lost its wrapped login, so tools act as you there."
+            yield f"Context {name} no longer uses the wrapped credential plugin, so coding tools act as you there."
         elif found and users.get(found[0], found[1]).get("exec") != found[1]["exec"]:
-            yield f"Your login {found[0]} has changed, and the context {name} still starts the earlier one. Run autorun --off first."
+            yield f"Your kubeconfig user {found[0]} has changed, but context {name} still uses its previous credential plugin. Run autorun --off first."

@@ -64,7 +64,7 @@ def _of_codex() -> Iterator[str]:
             yield from _servers(servers, file)
             # Codex gives its servers neither its own variables nor those of its commands.
             yield from (
-                f"its MCP server {name} has your login ({short(file)})"
+                f"its MCP server {name} uses your credentials ({short(file)})"
                 for name, server in servers.items()
                 if text(server, "command")
                 and not text(server, "env", "KUBECONFIG")
@@ -128,7 +128,7 @@ def _own_credentials(name: str, server: Any) -> str:
     words = [text(server, "command"), *map(str, items(server, "args"))]
     line = " ".join(f'"{word}"' if " " in word and word[0] in "/~" else word for word in words)
     if _IN_HOME.search(line) or not all(map(_is_agents, _NAMED.findall(line))):
-        return "names another kubeconfig in its arguments"
+        return "is given another kubeconfig in its arguments"
     address = text(server, "url") or text(server, "httpUrl")
     is_elsewhere = address or Path(words[0]).name in ("docker", "podman", "ssh", "sudo")
     if is_elsewhere and _KUBERNETES.search(f"{name} {address} {line}"):

@@ -67,7 +67,9 @@ def content(file: Path) -> str | None:
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:
-        raise CountersignError(f"{short(file)} cannot be read: {error.strerror}.") from None
+        raise CountersignError(
+            f"{short(file)} cannot be read: {error.strerror}. Make it readable, then run autorun again."
+        ) from None
 
 
 def digest(text: str | None) -> str:
@@ -108,13 +110,13 @@ class Plan:
             for file in self.changes():
                 if content(file) != self._found[file]:
                     raise CountersignError(
-                        f"Another program has just changed {short(file)}. Nothing was changed: run this again."
+                        f"Another program has just changed {short(file)}. Nothing was changed. Run autorun again."
                     )
                 try:
                     _store(file, self._wanted[file])
                 except OSError as error:
                     raise CountersignError(
-                        f"{short(file)} cannot be written: {error.strerror}. Nothing was changed. Make it writable, then run this again."
+                        f"{short(file)} cannot be written: {error.strerror}. Nothing was changed. Make it writable, then run autorun again."
                     ) from None
                 back.callback(_store, file, self._found[file])
             back.pop_all()

@@ -35,7 +35,7 @@ class Settings:
         for depth, key in enumerate(keys):
             if not isinstance(found, dict):
                 raise self._unreadable(
-                    f"{'.'.join(keys[:depth]) or 'the file'} must hold names with values"
+                    f"{'.'.join(keys[:depth]) or 'the file'} must be an object with keys and values"
                 )
             if key not in found:
                 return None
@@ -79,7 +79,7 @@ class Settings:
 
     def _unreadable(self, why: str) -> CountersignError:
         return CountersignError(
-            f"{short(self.file)}: {why}. Correct the file, then run this again."
+            f"{short(self.file)}: {why}. Correct the file, then run autorun again."
         )
 
 

@@ -58,12 +58,12 @@ def coverage() -> Iterator[Coverage]:
                 yield Coverage(f"{tool.name}: not covered. {error}", _again(record))
     if is_wrapped:
         yield Coverage(
-            f"{', '.join(others) or 'Other tools'}: the login is wrapped in the context {', '.join(record.wrapped)}. "
-            "Their commands and MCP servers were not tried: let each run `kubectl auth whoami`."
+            f"{', '.join(others) or 'Other tools'}: your credential plugin is wrapped in context {', '.join(record.wrapped)}. "
+            "Their commands and MCP servers were not tested. To check, have each run `kubectl auth whoami`: it must show the agent."
         )
         if record.unwrapped:
             yield Coverage(
-                f"They act as you in the context {', '.join(record.unwrapped)}.",
+                f"Those tools still use your credentials in context {', '.join(record.unwrapped)}.",
                 f"{PAGE}#other-tools",
             )
     elif others:
@@ -72,7 +72,10 @@ def coverage() -> Iterator[Coverage]:
             if record.wrapped
             else f"{_again(record)} --wrap-login (read first: {PAGE}#other-tools)"
         )
-        yield Coverage(f"{', '.join(others)}: not covered. Commands from there act as you.", remedy)
+        yield Coverage(
+            f"{', '.join(others)}: not covered. Commands started from there use your credentials, not the agent's.",
+            remedy,
+        )
 
 
 def warnings() -> list[str]:
@@ -80,7 +83,8 @@ def warnings() -> list[str]:
     try:
         record = recorded()
         return [
-            f"{fault} Repair it: {_again(record)}" for fault in (*faults(record), *_spoiled(record))
+            f"{fault} To repair it, run: {_again(record)}"
+            for fault in (*faults(record), *_spoiled(record))
         ]
     except CountersignError:
         return []  # `doctor` says it
@@ -115,9 +119,9 @@ def _spoiled(record: Record) -> Iterator[str]:
     }
     for name, (_, context) in own.named("context").items():
         if text(context, "cluster") in places and text(context, "user") not in programs:
-            yield f"The agent's kubeconfig has another login in the context {name}, so tools may act as you there."
+            yield f"The agent's kubeconfig has different credentials in context {name}, so coding tools may act as you there."
     yield from (
-        f"Tools get no login, since {each} is missing."
+        f"Coding tools cannot authenticate, because {each} is missing."
         for each in set(programs.values())
         if not Path(each).exists()
     )
@@ -157,7 +161,7 @@ def _gemini_servers(record: Record) -> Iterator[Coverage]:
 def _overridden(tool: Tool, gaps: list[str], record: Record) -> Coverage:
     return Coverage(
         f"{tool.name}: not always covered: {'; '.join(gaps)}.",
-        f"remove these settings, or let them name {short(own_folder() / KUBECONFIG)}. "
+        f"remove these settings, or point them to {short(own_folder() / KUBECONFIG)}. "
         f"Then run `{_again(record)}`: {PAGE}#what-is-covered",
     )
 
@@ -170,7 +174,7 @@ def _of(tool: Tool, record: Record, trial: Callable[[str], str]) -> Coverage:
     if is_created and (hidden := tool.hides(tool.file())):
         does = "hides" if tool.file().exists() else "would hide"
         return Coverage(
-            f"{tool.name}: not covered, since {short(tool.file())} {does} {short(hidden)} from it.",
+            f"{tool.name}: not covered, because {short(tool.file())} {does} {short(hidden)} from it.",
             f"run `{program()} autorun --off`, copy what it needs into {short(tool.file())}, then run: {_again(record)}",
         )
     if not is_agents(named):
@@ -181,7 +185,8 @@ def _of(tool: Tool, record: Record, trial: Callable[[str], str]) -> Coverage:
     config = content(Path(named))
     if not config:
         return Coverage(
-            f"{tool.name}: no login, since {short(Path(named))} is missing.", _again(record)
+            f"{tool.name}: cannot authenticate, because {short(Path(named))} is missing.",
+            _again(record),
         )
     if tool is CODEX:  # a company's settings do not know the person's MCP servers
         settings = Settings(tool.file(), content(tool.file()) or "")
@@ -195,9 +200,9 @@ def _of(tool: Tool, record: Record, trial: Callable[[str], str]) -> Coverage:
     except KubectlError as error:
         why = next(iter(re.findall("No login for .*", error.answer)), str(error))
         return Coverage(
-            f"{tool.name}: no login, since {short(Path(named))} does not work: {why}",
+            f"{tool.name}: cannot authenticate, because {short(Path(named))} does not work: {why}",
             _again(record),
         )
     return Coverage(
-        f"{tool.name}: covered. Its settings name only {short(Path(named))}, which logs in as {username}."
+        f"{tool.name}: covered. Its settings use only {short(Path(named))}, which authenticates as {username}."
     )

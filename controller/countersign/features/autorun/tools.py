@@ -99,11 +99,11 @@ def _claude_more(settings: Settings, folder: Path) -> Values:
 
 def _claude_gap(settings: Settings) -> str:
     if not is_plain(settings.text):
-        return f"it ignores {short(settings.file)} while that has a comment or a last comma"
+        return f"it ignores {short(settings.file)} while that file contains a comment or a trailing comma"
     named = _env_file(settings)
     if _is_ours(named) or (named.is_file() and f"{IN_HOME}/{EXPORTS}" in (content(named) or "")):
         return ""
-    return "a KUBECONFIG in your shell's profile wins, since CLAUDE_ENV_FILE is not Countersign's"
+    return "a KUBECONFIG in your shell's profile takes precedence, because CLAUDE_ENV_FILE is not Countersign's"
 
 
 def _mcp_servers(settings: Settings) -> list[str]:
@@ -167,7 +167,7 @@ GEMINI: Final = Tool(
     lambda: _folder("GEMINI_CLI_HOME", "") / ".gemini/.env",
     (),
     lambda _settings: (
-        "it has your login where your shell sets KUBECONFIG, in folders that you have not trusted, and in or below projects with their own .env"
+        "it uses your credentials where your shell sets KUBECONFIG, in folders that you have not trusted, and in or below projects with their own .env"
     ),
     hides=_gemini_hides,
 )

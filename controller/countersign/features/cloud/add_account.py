@@ -40,14 +40,14 @@ _INHERITED: Final = (
 _EXAMPLES: Final = """\
   {program} add cloud-account deployer --role arn:aws:iam::111122223333:role/deployer --agent kiro
   {program} add cloud-account planner --role arn:aws:iam::111122223333:role/planner --agent kiro --unsigned
-  {program} add cloud-account deployer --use-within 3h     change only the length
-  {program} add cloud-account shop/uploader                an account that has its role in an annotation"""
+  {program} add cloud-account deployer --use-within 3h     change only how long an approval is valid
+  {program} add cloud-account shop/uploader                take the role from the ServiceAccount's annotation"""
 
 
 def cloud_account_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "add cloud-account",
-        "Register a ServiceAccount that a cloud trusts, so that its use needs signatures.",
+        "Register a ServiceAccount that a cloud trusts, so that requesting its tokens requires approval.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -59,24 +59,24 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "--audience",
         metavar="TEXT",
-        help="the audience that the cloud expects (AWS and Azure: their usual one)",
+        help="the token audience that the cloud expects (default for AWS and Azure: their standard audience)",
     )
     parser.add_argument(
         "--session",
         type=_as_written,
         metavar="TIME",
-        help="the longest session that the cloud gives (AWS at first: 1h)",
+        help="the maximum session duration of the cloud role (default for AWS: 1h)",
     )
     parser.add_argument(
         "--use-within",
         type=_as_written,
         metavar="TIME",
-        help="how long signatures buy new tokens (at first: 1h)",
+        help="how long after approval new tokens can be requested (default: 1h)",
     )
     parser.add_argument(
         "--unsigned",
         action=argparse.BooleanOptionalAction,
-        help="nobody has to sign: for a role that can delete nothing",
+        help="require no approval; use this only for a role that cannot delete anything",
     )
     parser.add_argument(
         "--agent",
@@ -84,14 +84,14 @@ def cloud_account_command(arguments: Sequence[str]) -> int:
         default=[],
         type=agent_name,
         metavar="NAME",
-        help="an agent that may ask (repeatable)",
+        help="an agent that may request tokens (repeatable)",
     )
     parser.add_argument(
         "--user",
         action="append",
         default=[],
         metavar="USERNAME",
-        help="a person who may ask (repeatable)",
+        help="a person who may request tokens (repeatable)",
     )
     add_flags(parser)
     options = parser.parse_args(arguments)
@@ -147,15 +147,17 @@ def _entry(old: JsonObject, options: argparse.Namespace) -> Json:
     entry = {**old, **{key: value for key, value in given.items() if value is not None}}
     cloud = cloud_of(entry["role"])
     if cloud is None:
-        raise CountersignError(f"Give --role: {ROLE_FORMS}.")
+        raise CountersignError(
+            f"The cloud role is missing or not valid. Specify --role as {ROLE_FORMS}."
+        )
     entry |= {key: value for key, value in _USUAL[cloud].items() if key not in entry}
     if missing := [f"--{key}" for key in ("audience", "session") if key not in entry]:
         raise CountersignError(
-            f"For {cloud}, also give {' and '.join(missing)}: {MANUAL}cloud-{cloud.lower()}.md"
+            f"For {cloud}, also specify {' and '.join(missing)}. See {MANUAL}cloud-{cloud.lower()}.md"
         )
     if cloud is Cloud.AWS and parse_duration(entry["session"]) < timedelta(hours=1):
         raise CountersignError(
-            "Each AWS role allows sessions of 1h or more. Give its MaxSessionDuration as --session."
+            "--session is too short: every AWS role allows sessions of at least 1h. Set --session to the role's MaxSessionDuration."
         )
     return entry
 
@@ -203,7 +205,7 @@ def _subjects(cluster: Cluster | None, agent: str) -> Iterator[Json]:
         kind, name = each["kind"], each["name"]
         if each.get("groups") or each.get("extra") or (kind == "User" and {"*", "?"} & set(name)):
             raise CountersignError(
-                f"RBAC cannot name exactly the logins of the agent {agent}. Name each person who runs it with --user."
+                f"An RBAC binding cannot select exactly the identities of agent {agent}. Instead of --agent, specify each person who runs it with --user."
             )
         if kind != "ServiceAccount":
             yield _subject(kind, name)

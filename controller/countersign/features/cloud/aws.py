@@ -44,14 +44,14 @@ def identity(account: CloudAccount, environment: Mapping[str, str]) -> str:
     answer = _assume(environment, _SHORTEST)
     if not (arn := answer.findtext(_ARN)):
         raise CountersignError(
-            f"AWS refuses the token of {account}: {answer.findtext('.//{*}Code')}: {answer.findtext('.//{*}Message')}\n"
+            f"AWS denied the token of {account}: {answer.findtext('.//{*}Code')}: {answer.findtext('.//{*}Message')}\n"
             f"Ask the platform team to check the role's trust policy: {MANUAL}cloud-aws.md"
         )
     longer = max(int(account.session.total_seconds()) + 1, _SHORTEST)
     if not account.unsigned and longer <= _LONGEST and _assume(environment, longer).findtext(_ARN):
         raise CountersignError(
-            f"{account.role} gives longer sessions than the {render_duration(account.session)} that reviewers have read, so nothing was started. "
-            "Ask the platform team to lower its MaxSessionDuration, or to register the true length."
+            f"{account.role} allows longer sessions than the {render_duration(account.session)} shown to reviewers, so the command was not started. "
+            "Ask the platform team to lower its MaxSessionDuration, or to register the real duration."
         )
     return arn
 
@@ -98,5 +98,5 @@ def _assume(environment: Mapping[str, str], seconds: int) -> ET.Element:
             return ET.fromstring(answer.read(1 << 20))  # noqa: S314  # it loads no external entities
     except (OSError, ValueError, HTTPException, ET.ParseError) as error:
         raise CountersignError(
-            f"AWS's token service at {url} gives no usable answer: {error}. Check AWS_REGION and your proxy, then retry."
+            f"AWS's token service at {url} returned no usable response: {error}. Check AWS_REGION and your proxy, then retry."
         ) from None

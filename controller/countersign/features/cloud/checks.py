@@ -37,13 +37,13 @@ def open_doors(
     roles = {full_name_of(each): annotated_role(each) for each in accounts}
     if unknown := sorted({name for name, role in roles.items() if role} - dict(known).keys()):
         yield (
-            f"A cloud trusts these accounts, and they are not registered: {listed(unknown, _NAMED)}. A pod under one gets its role.",
-            f"kubectl countersign add cloud-account {unknown[0]}, with --unsigned if its role can delete nothing: {MANUAL}cloud.md",
+            f"A cloud trusts these ServiceAccounts, but they are not registered as cloud accounts: {listed(unknown, _NAMED)}. Any pod that uses one gets its cloud role without approval.",
+            f"kubectl countersign add cloud-account {unknown[0]} (add --unsigned if its role cannot delete anything). See {MANUAL}cloud.md",
         )
     # AKS needs no tenant.
     if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):
         yield (
-            f"The annotations of these cloud accounts name another role than reviewers read: {listed(wrong, _NAMED)}.",
+            f"The annotations of these cloud accounts name a different role from the one shown to reviewers: {listed(wrong, _NAMED)}.",
             f"kubectl countersign add cloud-account {wrong[0]} --role ROLE",
         )
     strict = [
@@ -62,6 +62,6 @@ def open_doors(
     for namespace in sorted(free):
         if any(each.covers(namespace, labels.get(namespace, {})) for each in strict):
             yield (
-                f"People are held back in {namespace}, but not from all its cloud accounts.",
+                f"People need approval in namespace {namespace}, but can use some of its cloud accounts without it.",
                 f"set protectFrom in the environment that lists them: kubectl countersign protect {namespace} --from People",
             )

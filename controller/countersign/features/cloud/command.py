@@ -50,18 +50,18 @@ _REQUEST: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{
 The form of a name never changes (signatures/statement.py).
 """
 _EXAMPLES: Final = """\
-  {program} cloud planner -- terraform plan -out=plan.out     an account that needs no signature
-  {program} cloud deployer -- terraform apply plan.out        reviewers read what the plan destroys
-  {program} cloud deployer -- aws s3 rb s3://old-reports      reviewers read the command
+  {program} cloud planner -- terraform plan -out=plan.out     use an account that requires no approval
+  {program} cloud deployer -- terraform apply plan.out        reviewers see what the plan destroys
+  {program} cloud deployer -- aws s3 rb s3://old-reports      reviewers see the command
 
-Exit status: the command's; 75 if the request expired, 77 if a human rejected it. Interrupted while it waits? Run the same line again."""
+Exit status: the command's; 75 if the request expired, 77 if a reviewer rejected it.\nIf it is interrupted while waiting, run the same command again."""
 
 
 def cloud_command(arguments: Sequence[str]) -> int:
     own, command = divided(arguments)
     parser = command_parser(
         "cloud",
-        "Ask for a login to a cloud, wait until people have signed, then run a command with it.",
+        "Request cloud credentials, wait for approval, then run a command with those credentials.",
         _EXAMPLES,
     )
     parser.usage = f"{parser.prog} ACCOUNT [--reason TEXT] -- COMMAND"
@@ -69,14 +69,19 @@ def cloud_command(arguments: Sequence[str]) -> int:
         "account", metavar="ACCOUNT", help="a registered cloud account, as NAME or NAMESPACE/NAME"
     )
     parser.add_argument(
-        "--reason", metavar="TEXT", default="", help="why you need it, for the reviewers"
+        "--reason",
+        metavar="TEXT",
+        default="",
+        help="why you need the credentials; shown to the reviewers",
     )
     _, more = parser.parse_known_args(own)
     if more and not more[0].startswith("-"):
         ask_for_dashes(parser, own, more[0])
     options = parser.parse_args(own)
     if not command:
-        parser.error(f"name a command: {parser.prog} {options.account} -- terraform apply plan.out")
+        parser.error(
+            f"specify a command after --, for example: {parser.prog} {options.account} -- terraform apply plan.out"
+        )
     cluster, terminal = kubectl_of(options), Terminal(sys.stderr)
 
     def wait(name: str) -> int:
@@ -90,7 +95,9 @@ def cloud_command(arguments: Sequence[str]) -> int:
                     f"{ANNOTATION_REASON}={options.reason}",
                 )
             except KubectlError as error:
-                terminal.say(f"Your reason was not recorded: {error}")
+                terminal.say(
+                    f"Your reason could not be added to the change request, so tell the reviewers yourself. The request is still open. Error: {error}"
+                )
         return wait_command([*flags_of(options), name])
 
     with child_process.ending_in_order(), TemporaryDirectory(prefix="countersign-cloud-") as folder:
@@ -139,26 +146,28 @@ def run(
     def start() -> int:
         if request and (status := wait(name_of(request))):
             terminal.say(
-                "The command was not started. Tell the person you work for, and do not try another way."
+                "The command was not started, because the request was not approved. Tell the person you work for, and do not try another way."
             )
             return status
         if request:
             tokens.signed()
         if intent and intent != read_intent():
             raise CountersignError(
-                "The plan has another list or another state now, so nothing was started. To ask for the new one, run the same line again."
+                "The plan or its state has changed since the approval, so the command was not started. To request approval for the new plan, run the same command again."
             )
         environment.update(login_variables(account, folder, username_of(cluster)))
         if left_out := other_logins(os.environ):
-            terminal.say(f"The command does not get your {', '.join(left_out)}.")
+            terminal.say(
+                f"Your own cloud credentials are not passed to the command: {', '.join(left_out)}."
+            )
         with ExitStack() as cleanup:
             if (cloud := cloud_of(account.role)) is Cloud.AWS:
                 arn = aws.identity(account, environment)
                 cleanup.callback(aws.delete_cached_sessions, arn)
-                terminal.say(f"AWS sees {arn}")
+                terminal.say(f"Authenticated to AWS as {arn}")
             else:
                 terminal.say(
-                    f"The login is for {account.role}. {cloud} was not asked to confirm that."
+                    f"The credentials are for {account.role}. They were not verified with {cloud}."
                 )
             return child_process.run(command, environment, tokens.renew, _RENEW)
 
@@ -233,18 +242,18 @@ def _entries(known: Sequence[CloudAccount], name: str) -> list[CloudAccount]:
     if not found:
         raise CountersignError(
             f"There is no cloud account {name!a}. Registered: {listed(sorted(set(map(str, known))), 10) or 'none'}. "
-            f"The platform team registers one with: {program()} add cloud-account"
+            f"Use one of those, or ask the platform team to register it with: {program()} add cloud-account"
         )
     if len(names := sorted(set(map(str, found)))) > 1:
         raise CountersignError(
-            f"Several cloud accounts have this name. Write one of: {listed(names, 10)}"
+            f"Several cloud accounts have this name. Specify one of: {listed(names, 10)}"
         )
     return [each for each in found if not each.unsigned] or found
 
 
 def _not_permitted(account: str) -> CountersignError:
     return CountersignError(
-        f"You may not ask for a login as {account}. The platform team allows it with: "
+        f"You do not have permission to request credentials for cloud account {account}. Ask the platform team to run: "
         f"{program()} add cloud-account {account} --agent NAME (for a person: --user NAME)"
     )
 
@@ -294,7 +303,7 @@ class Tokens:
             return None
         name = name_of(request)
         self.terminal.say(
-            f"This login needs human signatures: {name}. Give this name to the person you work for. Reviewers read:"
+            f"These cloud credentials require approval: {name}. Give this name to the person you work for, and leave this command running. Reviewers will see:"
         )
         for line in items(request, "spec", "change", "lines"):
             self.terminal.say(f"  {line}")
@@ -321,11 +330,11 @@ class Tokens:
         except (KubectlError, OSError) as error:
             if isinstance(error, KubectlError) and error.forbidden:
                 self.terminal.say(
-                    f"{self.account} gets no more tokens. The command can go on until the cloud's session ends."
+                    f"No more tokens are issued for {self.account}. The command keeps running, and its credentials work until the current cloud session expires."
                 )
                 return math.inf
             self.terminal.say(
-                f"The token of {self.account} was not renewed, so this goes on trying: {error}"
+                f"The token of {self.account} could not be renewed. The command keeps running, and the renewal is retried automatically: {error}"
             )
             return _RETRY
         return _RENEW
@@ -336,7 +345,7 @@ class Tokens:
             token = json.loads(answer)["status"]["token"]
         except (ValueError, LookupError, TypeError):
             raise KubectlError(
-                "The API server's answer has no token. Retry; if it persists, tell the platform team."
+                "The API server's response contains no token. Try again; if the error persists, tell the platform team."
             ) from None
         whole.touch(0o600)
         whole.write_text(token, encoding="ascii")

@@ -71,7 +71,7 @@ def intent_of(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
         or document.get("errored")
     ):
         raise CountersignError(
-            f"{showing[-1]} is no complete plan in format 1. Save one with `plan -out=FILE`."
+            f"{showing[-1]} is not a complete plan in JSON format version 1. Save one with `plan -out=FILE`."
         )
     if state := state_in_plan(file):
         scope |= state

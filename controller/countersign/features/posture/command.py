@@ -31,8 +31,8 @@ _KINDS: Final = (
     "validatingadmissionpolicybindings,flowschemas"
 )
 _EXAMPLES: Final = f"""\
-  {{program}} posture                  of the cluster
-  {{program}} posture rights.json      of a file that somebody wrote with:
+  {{program}} posture                  check the cluster
+  {{program}} posture rights.json      check a file that was exported with:
       kubectl get {_KINDS} --all-namespaces -o json > rights.json
 """
 _AGENT: Final = "AgentIdentity"
@@ -49,7 +49,7 @@ def posture_command(arguments: Sequence[str]) -> int:
     """
     parser = command_parser(
         "posture",
-        "Tell which bypasses of Countersign the agents' roles and bindings leave open.",
+        "Show how each agent could bypass Countersign with its RBAC permissions.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -58,7 +58,7 @@ def posture_command(arguments: Sequence[str]) -> int:
         metavar="FILE",
         help="read this file instead of the cluster; - is standard input",
     )
-    parser.add_argument("--agent", metavar="NAME", help="only this AgentIdentity")
+    parser.add_argument("--agent", metavar="NAME", help="check only this AgentIdentity")
     parser.add_argument(
         "--output",
         choices=["markdown", "json"],
@@ -72,7 +72,9 @@ def posture_command(arguments: Sequence[str]) -> int:
         else:
             postures = postures_in(kubectl_of(options).read("get", _KINDS, "--all-namespaces"))
     except OSError as error:
-        return _unusable(f"{options.file} cannot be read: {error.strerror}.")
+        return _unusable(
+            f"{options.file} cannot be read: {error.strerror}. Check the path and its permissions."
+        )
     except (CountersignError, ValueError) as error:
         return _unusable(str(error))
     if options.agent:
@@ -102,7 +104,7 @@ def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mappi
         found.setdefault(text(each, "kind"), []).append(each)
     if missing := [kind for kind in needed if kind not in found]:
         raise ValueError(
-            f"It lists no {' and no '.join(missing)}. Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+            f"The input contains no {' and no '.join(missing)}. Export it with: kubectl get {_KINDS} --all-namespaces -o json"
         )
 
     def named(kind: str) -> set[str]:
@@ -151,7 +153,7 @@ def _stored(file: str) -> JsonObject:
         )
     except ValueError as error:
         raise ValueError(
-            f"{file} is not JSON ({error}). Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+            f"{file} is not JSON ({error}). Export it with: kubectl get {_KINDS} --all-namespaces -o json"
         ) from None
     return document
 
@@ -179,11 +181,15 @@ def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
 
 def _as_markdown(postures: Mapping[str, Posture]) -> str:
     loose = [name for name, posture in postures.items() if not posture.held]
-    summary = f"**NOT HELD: {', '.join(loose)}**" if loose else "No agent has a direct bypass."
+    summary = (
+        f"**These agents can bypass Countersign: {', '.join(loose)}.** Apply the remedies below."
+        if loose
+        else "No agent has a direct bypass."
+    )
     if not loose and (unknown := [name for name, posture in postures.items() if not posture.known]):
-        summary = f"**UNKNOWN: {', '.join(unknown)}**"
+        summary = f"**The permissions of these agents cannot be determined: {', '.join(unknown)}.** See below."
     if not postures:
-        summary = "No agent is registered, so no agent is held back."
+        summary = "No agent is registered, so no agent needs approval. Register one with `kubectl countersign add agent NAME`."
     lines = [
         "# What agents could do",
         "",
@@ -194,10 +200,10 @@ def _as_markdown(postures: Mapping[str, Posture]) -> str:
         if not posture.known:
             lines.append(f"- {BORROWED}")
         elif not posture.open:
-            lines.append("Its rights leave no known bypass open.")
+            lines.append("Its permissions allow no known bypass.")
     return "\n".join(lines) + "\n"
 
 
 def _unusable(sentence: str) -> int:
-    sys.stderr.write(printable(f"The agents' posture is unknown: {sentence}\n"))
+    sys.stderr.write(printable(f"The agents' permissions could not be checked: {sentence}\n"))
     return _UNUSABLE

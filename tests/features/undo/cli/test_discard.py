@@ -22,7 +22,8 @@ def test_whoever_types_the_name_deletes_what_is_kept_of_it_alone(cluster):
     assert list(cluster.named("persistentvolumes")) == ["pv-shop-1-0", "pv-shop-1-1"]
     assert list(cluster.named("configmaps")) == ["delete-namespace-shop-00000001"]
     assert (
-        "Deleted for good   claim payments/data-0, 50Gi (volume pv-payments-1-0)\n" in cluster.shown
+        "Permanently deleted   claim payments/data-0, 50Gi (volume pv-payments-1-0)\n"
+        in cluster.shown
     )
 
 
@@ -32,7 +33,10 @@ def test_before_uninstalling_all_of_it_and_what_is_in_use_stays(cluster):
     assert discard(cluster, cluster.typing("2")) == 0
     assert list(cluster.named("persistentvolumes")) == ["pv-alive-1-0", "pv-alive-1-1"]
     assert cluster.named("configmaps") == {}
-    assert "Volumes deleted: 2. Still in use, with their old policy: 2." in cluster.shown
+    assert (
+        "Volumes deleted: 2. Volumes still in use, with their original reclaim policy restored: 2."
+        in cluster.shown
+    )
     assert discard(cluster, cluster.typing("0")) == 0
 
 
@@ -60,4 +64,4 @@ def test_disks_that_a_team_keeps_itself_are_named(cluster):
     }
     cluster.keep(claims=0, volumes=[own])
     assert discard(cluster, cluster.typing("payments"), "payments") == 0
-    assert "Stays, as it was on Retain before   claim payments/archive, 1Ti\n" in cluster.shown
+    assert "Not deleted (own Retain policy)   claim payments/archive, 1Ti\n" in cluster.shown

@@ -155,7 +155,7 @@ def test_what_exists_is_left_as_it_is(cluster):
     assert cluster.bound() == {"data-1": OLD["data-1"]}
     assert cluster.named("deployments")["api"]["spec"] == {"replicas": 1}
     assert (
-        "persistentvolumeclaims payments/data-0. It exists, with another volume. Its old one, pv-payments-1-0, is kept until"
+        "persistentvolumeclaims payments/data-0. A PVC of this name exists and is bound to another volume. The original volume pv-payments-1-0 is retained until"
         in cluster.shown
     )
     assert "--replace exchanges them" in cluster.shown
@@ -242,10 +242,13 @@ def test_a_volume_that_somebody_has_deleted_is_told(cluster):
     cluster.objects["persistentvolumes", "", OLD["data-1"]]["spec"]["claimRef"].pop("uid")
     with pytest.raises(
         CountersignError,
-        match="Gave up after two minutes of waiting until all claims have their old volumes",
+        match="Gave up after two minutes of waiting until all PVCs are bound to their original volumes",
     ):
         undo(cluster, cluster.typing(), "payments", LATER, yes=True)
-    assert "payments/data-0. Its volume is gone, and its data with it." in cluster.shown
+    assert (
+        "payments/data-0. Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups."
+        in cluster.shown
+    )
     assert list(cluster.named("persistentvolumeclaims")) == ["data-1"], (
         "one without its volume would start empty"
     )
@@ -275,7 +278,7 @@ def test_what_could_not_be_created_is_told_with_its_reason(cluster):
     )
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
     assert "Not back: deployments.apps payments/api. The image is not signed." in cluster.shown
-    assert "3 restored, 0 already as before, 0 only named, 1 left" in cluster.shown
+    assert "3 restored, 0 already in their previous state, 0 skipped, 1 not undone" in cluster.shown
     assert cluster.bound() == OLD
 
 
@@ -377,7 +380,7 @@ def test_of_several_the_newest_comes_back(cluster):
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 0
     assert cluster.bound() == {"data-0": "pv-payments-2-0", "data-1": "pv-payments-2-1"}
     assert (
-        f"2 deletions of payments are kept. This is the newest. Use these names for the older ones: {older}"
+        f"2 deletions of payments are retained, and the newest is selected. To select an older one, use its name instead: {older}"
         in cluster.shown
     )
 
@@ -389,7 +392,7 @@ def test_who_waits_sees_for_what(cluster):
         CountersignError, match=f"Check that the operator runs.* kubectl -n {HOME} get pods"
     ):
         undo(cluster, cluster.typing("y"), "payments", LATER)
-    assert "Waiting until the operator has freed the volumes ..." in cluster.shown
+    assert "Waiting until the operator has made the volumes available ..." in cluster.shown
     cluster.operator_works = True
     assert undo(cluster, cluster.typing("y"), "payments", LATER + HOUR) == 0
 
@@ -404,9 +407,13 @@ RBAC = 'Error from server (Forbidden): configmaps "x" is forbidden: User "alice"
         (
             "eve",
             POLICY,
-            "Agents cannot do this. Ask the person you work for to run: countersign undo payments",
+            "Agents may not run this command. Ask the person you work for to run: countersign undo payments",
         ),
-        ("system:serviceaccount:agents:kiro", RBAC, "Agents cannot do this. Ask the person"),
+        (
+            "system:serviceaccount:agents:kiro",
+            RBAC,
+            "Agents may not run this command. Ask the person",
+        ),
         ("alice", RBAC, f"{RBAC}\nThis runs with your own login, which lacks that right."),
     ],
 )

@@ -47,12 +47,18 @@ def test_an_attempt_on_a_stale_version_hides_no_change():
 def test_a_person_who_goes_back_to_an_older_value_of_the_agent_keeps_it():
     attempts = [(thing(number, a=number), {"a": number + 1}) for number in (1, 2, 3)]
     found = step(thing(5, a=2), *attempts)
-    assert (found.action, found.left) == (Action.STAYS, "changed since, and left: spec.a")
+    assert (found.action, found.left) == (
+        Action.STAYS,
+        "somebody else has changed these fields since, so they are not reverted: spec.a",
+    )
 
 
 def test_a_deletion_that_the_object_outlived_does_not_count():
     found = step({}, (thing(1, a=1), None), (thing(2, a=2), {"a": 3}))
-    assert (found.action, found.left) == (Action.STAYS, "somebody has deleted it since")
+    assert (found.action, found.left) == (
+        Action.STAYS,
+        "somebody has deleted it since. Recreate it from your own manifests if you need it",
+    )
 
 
 @pytest.mark.parametrize(("live", "asked"), [(thing(4, a=2), {"a": 2}), ({}, None)])

@@ -32,7 +32,10 @@ def test_what_somebody_has_changed_since_is_named_and_left(kept):
         Action.CHANGE_BACK,
         {"a": "1", "b": "people's", "c": "people's"},
     )
-    assert step.note == "data.a; changed since, and left: data.b"
+    assert (
+        step.note
+        == "data.a; somebody else has changed these fields since, so they are not reverted: data.b"
+    )
     assert "in part" in shown(kept)
 
 

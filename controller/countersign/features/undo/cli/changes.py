@@ -27,24 +27,24 @@ from countersign.kube.times import render_time
 from countersign.kube.words import listed
 from countersign.presentation.change_requests import in_one_unit
 
-_DID: Final = {CREATE: "made", UPDATE: "changed", DELETE: "deleted"}
+_DID: Final = {CREATE: "created", UPDATE: "changed", DELETE: "deleted"}
 _EXAMPLES: Final = """\
-  {program} changes --by kiro --since 2h    a line for each object
-  {program} changes change-3f9a1c0b77d2     the difference
-  {program} changes shop/settings           the differences of one object"""
+  {program} changes --by kiro --since 2h    list the changes, one row per object
+  {program} changes change-3f9a1c0b77d2     show the diff of one change
+  {program} changes shop/settings           show all diffs of one object"""
 
 
 def changes_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "changes",
-        "List what agents deleted, changed and made, and whether it can be undone.",
+        "List the objects that agents created, changed or deleted, and whether each change can be undone.",
         _EXAMPLES,
     )
     parser.add_argument(
         "names",
         nargs="*",
         metavar="NAME",
-        help="show the difference: of a change, or of NAMESPACE/NAME of an object",
+        help="show the diff of this change, or all diffs of an object given as NAMESPACE/NAME or KIND/NAME",
     )
     add_choice(parser)
     parser.add_argument("-o", "--output", choices=["json"], type=str.lower, help="for programs")
@@ -83,12 +83,18 @@ def show_changes(
         return
     if not store.is_on:
         terminal.say(
-            yellow("New changes are not kept: the chart's value history.enabled is false.")
+            yellow(
+                "The history is turned off, so new changes are not recorded and cannot be undone. To turn it on, set the Helm value history.enabled=true."
+            )
         )
     if fault := store_fault(cluster):
         terminal.say(yellow(fault))
     if not rows:
-        terminal.say("No such changes are kept." if changes else store.what_would_match())
+        terminal.say(
+            "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n."
+            if changes
+            else store.what_would_match()
+        )
     elif choice.names:
         for change, verdict in rows:
             _show_difference(terminal, change, verdict)
@@ -98,11 +104,15 @@ def show_changes(
         for row in rows:
             grouped.setdefault(row[0].entry.place.words, []).append(row)
         terminal.table(
-            ("NAME", "AGE", "BY", "DID", "OBJECT", "CHANGES", "UNDO", "FIELDS"),
+            ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
             [_row(each, now) for each in grouped.values()],
         )
-        terminal.say(f"Changes: {len(rows)}. Objects: {len(grouped)}. NAME is the latest change.")
-        terminal.say(f"\nTake them back: {program()} undo NAME, or undo --by AGENT --since TIME")
+        terminal.say(
+            f"Changes: {len(rows)}. Objects: {len(grouped)}. NAME is each object's latest change."
+        )
+        terminal.say(
+            f"\nTo undo one change: {program()} undo NAME\nTo undo all changes of an agent: {program()} undo --by AGENT --since TIME"
+        )
     for agent, times in reach.items():
         gaps = [
             f" Some {pool} up to {times[pool]} had to make room."

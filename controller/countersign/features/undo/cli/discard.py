@@ -25,29 +25,38 @@ from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
-  {program} discard payments    delete the kept data of this namespace now
-  {program} discard --all       delete all kept data before uninstalling; volumes in use stay"""
+  {program} discard payments    delete the retained volumes of this deleted namespace now
+  {program} discard --all       delete all retained data before uninstalling; volumes in use are not deleted"""
 
 
 def discard_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "discard",
-        "Delete the kept data of a signed deletion now. Then nobody can undo the deletion.",
+        "Permanently delete the retained volumes of an approved deletion, or recorded changes, before they expire. Afterwards they cannot be restored.",
         _EXAMPLES,
     )
-    parser.add_argument("name", nargs="?", metavar="NAME", help="as `undo` or `changes` lists it")
     parser.add_argument(
-        "--all", action="store_true", help="delete all kept data, before uninstalling"
+        "name",
+        nargs="?",
+        metavar="NAME",
+        help="a deletion that `undo` lists, or a change or object that `changes` lists",
     )
-    parser.add_argument("-y", "--yes", action="store_true", help="delete it without asking")
+    parser.add_argument(
+        "--all",
+        action="store_true",
+        help="delete the retained data of all deletions, for example before uninstalling",
+    )
+    parser.add_argument(
+        "-y", "--yes", action="store_true", help="delete without asking for confirmation"
+    )
     parser.add_argument(
         "--secret",
         metavar="NAMESPACE/NAME",
-        help="delete the old values of one Secret; this never needs a second human",
+        help="delete the recorded previous values of one Secret; this never requires approval",
     )
     options = parser.parse_args(arguments)
     if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
-        parser.error("say what to delete: a NAME, --secret, or --all")
+        parser.error("specify what to delete: exactly one of NAME, --secret and --all")
     cluster = kubectl_of(options)
     with own_login(
         cluster,
@@ -80,7 +89,7 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
         )
     }
     if not volumes and not chosen:
-        terminal.say(_in_history(cluster) or "Nothing is kept.")
+        terminal.say(_in_history(cluster) or "There is no retained data to delete.")
         return 0
     released = [
         volume for volume, each in volumes.items() if text(each, "status", "phase") != "Bound"
@@ -92,40 +101,44 @@ def discard(cluster: Cluster, terminal: Terminal, name: str = "", *, yes: bool =
         for each in items(record.told, "volumes")
         if text(each, "policy") == "Retain"
     ]
-    terminal.say(bold(f"Keep {chosen[0].words if name else 'all signed deletions'} no longer"))
+    terminal.say(
+        bold(
+            f"Permanently delete the retained data of {chosen[0].words if name else 'all approved deletions'}"
+        )
+    )
     terminal.facts(
         [
             (
-                "Deleted for good",
+                "Permanently deleted",
                 [red(_in_words(volumes[each])) for each in released] or ["no volumes"],
             ),
-            ("Stays in use", [_in_words(volumes[each]) for each in in_use]),
-            ("Stays, as it was on Retain before", volume_lines(own_policy)),
+            ("Not deleted (in use)", [_in_words(volumes[each]) for each in in_use]),
+            ("Not deleted (own Retain policy)", volume_lines(own_policy)),
         ]
     )
     what, answer = (
         (f"the name {chosen[0].called}", chosen[0].called)
         if name
-        else ("how many volumes are deleted", str(len(released)))
+        else ("the number of volumes to be deleted", str(len(released)))
     )
     if (
         not yes
-        and ask(terminal, f"Nobody can undo it then. To go on, type {what}: ", "--yes") != answer
+        and ask(terminal, f"This cannot be undone. To continue, type {what}: ", "--yes") != answer
     ):
-        raise CountersignError("Nothing was changed.")
+        raise CountersignError("Cancelled. Nothing was changed.")
     for record in chosen:
         mark(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait(cluster, terminal, chosen, volumes)
     terminal.say(
         green("Done."),
-        f" Volumes deleted: {len(released)}. Still in use, with their old policy: {len(in_use)}.",
+        f" Volumes deleted: {len(released)}. Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
     )
     if not name and (rest := _in_history(cluster)):
         terminal.say(rest)
     if in_use:
         terminal.say(
-            "If somebody can still make a signed deletion of these volumes, Countersign keeps them again after a minute. "
-            "If you want to uninstall Countersign, do it now."
+            "While an approval to delete these volumes is still valid, Countersign retains them again after a minute. "
+            "If you are uninstalling Countersign, do that now."
         )
     return 0
 
@@ -135,7 +148,7 @@ def _in_history(cluster: Cluster) -> str:
     count = len(store.entries(Choice(), with_copies=True))
     return (
         (
-            f"The history still has {count} changes, which may contain old values of Secrets. "
+            f"The history still has {count} changes, which may contain previous values of Secrets. "
             f"After uninstalling, delete them with: kubectl delete namespace {store.namespace}"
         )
         if count
@@ -157,17 +170,24 @@ def discard_changes(
         if not secret or each.place.kind == "secrets"
     ]
     if not entries:
-        raise CountersignError(f"No Secret {name!a} is kept.")
+        raise CountersignError(
+            f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
+        )
     terminal.say(
         bold(
-            f"Keep no longer: {', '.join(sorted({each.place.words for each in entries}))}. Changes: {len(entries)}"
+            f"Permanently delete the recorded previous versions of {', '.join(sorted({each.place.words for each in entries}))} (history entries: {len(entries)}). Live objects are not affected."
         )
     )
     if (
         not yes
-        and ask(terminal, f"Nobody can undo them then. To go on, type {name}: ", "--yes") != name
+        and ask(
+            terminal,
+            f"These changes can then no longer be undone. To continue, type {name}: ",
+            "--yes",
+        )
+        != name
     ):
-        raise CountersignError("Nothing was changed.")
+        raise CountersignError("Cancelled. Nothing was changed.")
     for entry in entries:
         for resource in (
             *([] if secret else ["configmaps"]),
@@ -178,7 +198,7 @@ def discard_changes(
             except KubectlError as error:
                 if not error.not_found:
                     raise
-    terminal.say(green("Done."), " Backups of etcd may still have the old values.")
+    terminal.say(green("Done."), " Backups of etcd may still contain the previous values.")
     return 0
 
 
@@ -203,11 +223,11 @@ def _wait(
         )
 
     try:
-        until(terminal, done, "all of it is deleted", "")
+        until(terminal, done, "the retained data is deleted", "")
     except CountersignError:
         raise CountersignError(
-            f"Not done yet after two minutes, for these volumes: {', '.join(left) or 'none'}. Check that Countersign's operator and the storage driver run. "
-            "Then run the same line again. Do not delete the volumes with kubectl, since their disks would stay."
+            f"The retained data is not yet deleted after two minutes. Remaining volumes: {', '.join(left) or 'none'}. Check that Countersign's operator and the storage driver are running. "
+            "Then run the same command again. Do not delete the PersistentVolumes with kubectl, because that would leave their disks behind."
         ) from None
 
 
@@ -219,6 +239,4 @@ def _waits(volume: JsonObject) -> bool:
 
 def _in_words(volume: JsonObject) -> str:
     claim = f"{text(volume, 'spec', 'claimRef', 'namespace')}/{text(volume, 'spec', 'claimRef', 'name')}"
-    return (
-        f"claim {claim}, {text(volume, 'spec', 'capacity', 'storage')} (volume {name_of(volume)})"
-    )
+    return f"PVC {claim}, {text(volume, 'spec', 'capacity', 'storage')} (volume {name_of(volume)})"

@@ -101,23 +101,27 @@ def add_choice(parser: argparse.ArgumentParser) -> None:
         "--by",
         default="",
         metavar="AGENT",
-        help="only the changes of this agent, or of this username",
+        help="select only changes by this agent or username",
     )
     parser.add_argument(
         "--since",
         type=_time,
         metavar="TIME",
-        help="only those of the last 2h, or since a time such as 2026-12-24T18:00",
+        help="select only changes newer than a duration such as 2h, or a local time such as 2026-12-24T18:00",
     )
     parser.add_argument(
-        "-n", "--namespace", default="", type=_namespace, help="only those in this namespace"
+        "-n",
+        "--namespace",
+        default="",
+        type=_namespace,
+        help="select only changes in this namespace",
     )
 
 
 def _namespace(written: str) -> str:
     if not re.fullmatch(r"([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?", written.lower()):
         raise argparse.ArgumentTypeError(
-            f"{written!a} is no name of a namespace: give one name, such as shop"
+            f"{written!a} is not a valid namespace name: give one name, such as shop"
         )
     return written.lower()
 
@@ -131,7 +135,7 @@ def _time(written: str) -> datetime:
         )
     except (ValueError, OverflowError, argparse.ArgumentTypeError):
         raise argparse.ArgumentTypeError(
-            f"{written!a} is no duration and no time: write 2h, 7d or 2026-12-24T18:00 (your local time)"
+            f"{written!a} is not a duration or a time: use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
         ) from None
 
 
@@ -199,7 +203,7 @@ class Store:
             if each.by
         )
         found = ", ".join(f"{flags} ({count})" for flags, count in counted.most_common(_FEW))
-        return f"No recorded change matches. {f'These would: {found}.' if found else 'The history is empty.'}"
+        return f"No recorded change matches. {f'Try one of these selections (number of changes): {found}.' if found else 'The history is empty.'}"
 
     def entries(self, choice: Choice, *, with_copies: bool = False) -> list[Entry]:
         selector = [f"{LABEL_HISTORY}={FORMAT}"]
@@ -239,11 +243,11 @@ class Store:
                 choice.calls(name, each) or name == self.label(each, LABEL_RUN) for each in found
             ):
                 raise CountersignError(
-                    f"No data of {name!a} is kept. To list what can come back: {program()} undo, and {program()} changes"
+                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{program()} undo` lists restorable deletions, and `{program()} changes` lists recorded changes."
                 )
         if not self.namespace:
             raise CountersignError(
-                "This cluster keeps no changes: its Countersign is older than this plugin, or not installed."
+                "This cluster has no change history: Countersign is not installed, or is older than this plugin. Check your context, or ask a cluster administrator to upgrade Countersign."
             )
         return found
 

@@ -34,7 +34,7 @@ class Journal:
         self._cluster, self._store = cluster, store
         self.name = f"undo-{secrets.token_hex(6)}"
         self.has_saved = False
-        self.fault = "this cluster records no changes"
+        self.fault = "the history is turned off in this cluster"
 
     @cached_property
     def username(self) -> str:
@@ -125,7 +125,7 @@ class Journal:
         except KubectlError as error:
             # kubectl goes on after a failure, and prints no single document: the list decides.
             self.fault = (
-                "the history denied the write"
+                "the write to the history was denied"
                 if error.forbidden
                 else "the write to the history failed"
             )

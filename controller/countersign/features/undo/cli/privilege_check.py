@@ -45,7 +45,7 @@ def powerful(cluster: Cluster, steps: Sequence[Step], signed: Collection[str]) -
     for step in steps:
         place = step.place
         if place.namespace == KUBE_SYSTEM or (place.group == RBAC and not place.namespace):
-            yield f"{place.words} (it concerns the whole cluster)"
+            yield f"{place.words} (it affects the whole cluster)"
         elif step.action is not Action.DELETE:
             is_signed = place.namespace in signed or place.words in signed
             if why := table.against(_request(step), accounts=not is_signed):
@@ -92,11 +92,11 @@ class _Table:
                 continue
             if row.account is CUSTOM_ACCOUNT:
                 # A made-up object may name a harmless one in a field that the API server drops.
-                return "its account cannot be checked"
+                return "its ServiceAccount cannot be checked"
             if row.judge and self._listed is None:
-                return "you may not list roles, so its rights are not known"
+                return "you may not list roles, so its permissions are unknown"
             if row.judge is None or row.finding(self._case(row, request)):
-                return f"the rule {row.name}"
+                return f"it matches the agent rule {row.name}"
         return ""
 
     def _case(self, row: Row, request: Request) -> Case:

@@ -24,23 +24,31 @@ def report(
 ) -> int:
     """Mark what was read back as undone, and count it. Returns the exit status."""
     if not run.journal.finish([each for each in after if each.place not in failed]):
-        terminal.say(yellow(f"The changes are not marked as undone: {run.journal.fault}."))
+        terminal.say(
+            yellow(
+                f"Warning: the changes could not be marked as undone: {run.journal.fault}. Do not run this undo again later, because it would revert them again."
+            )
+        )
     left = {each.place: each.left for each in after if each.left}
     for place, why in left.items():
         if place not in failed:
-            terminal.say(yellow(f"Left: {place.words}:"), f" {why}.")
+            terminal.say(yellow(f"Not undone: {place.words}:"), f" {why}.")
     left = dict.fromkeys(failed, "see above") | left
     rest = [each.action for each in steps if each.place not in left]
     if run.journal.has_saved:
         terminal.say(f"To reverse this undo: {program()} undo {run.journal.name} --created")
     lost = record.lost if record else ()
     for sentence in lost:
-        terminal.say(yellow(f"Not recorded: {sentence}"))
+        terminal.say(
+            yellow(
+                f"Missing from the history, so restore it from your own manifests or backups: {sentence}"
+            )
+        )
     if record and not (left or lost):
-        terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is back."))
+        terminal.say(green(f"{record.words[:1].upper()}{record.words[1:]} is restored."))
     if record and not_copied(record):
         terminal.say(
-            "Now create the objects again that were not kept (see above). Pods wait for their Secrets."
+            'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
         )
     reasons = (
         listed([f"{place.words}: {why.partition('. ')[0]}" for place, why in left.items()], 3)
@@ -49,9 +57,9 @@ def report(
     )
     terminal.say(
         (yellow if left or lost else green)(
-            f"{sum(each in WRITING for each in rest)} restored, {rest.count(Action.NOTHING)} already as before, "
-            f"{rest.count(Action.STAYS)} only named, {len(left)} left{f' ({reasons})' if left else ''}."
-            f"{' The history lacks a part of this deletion (see above).' if lost else ''}"
+            f"{sum(each in WRITING for each in rest)} restored, {rest.count(Action.NOTHING)} already in their previous state, "
+            f"{rest.count(Action.STAYS)} skipped, {len(left)} not undone{f' ({reasons})' if left else ''}."
+            f"{' Part of this deletion is missing from the history (see above).' if lost else ''}"
         )
     )
     return int(bool(left or lost))

@@ -92,22 +92,25 @@ def bring_claims(
     for claim in claims:
         old, record = volume_of(claim.wanted), keeper_of(kept, claim)
         if old not in known:
-            restorer.fail(claim.place, "Its volume is gone, and its data with it.")
+            restorer.fail(
+                claim.place,
+                "Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups.",
+            )
         elif record is None:
             restorer.fail(
                 claim.place,
-                f"Its volume {old} is there, but Countersign does not keep it. Bind a claim to it by hand.",
+                f"Its PersistentVolume {old} exists, but Countersign no longer retains it. Create a PVC and bind it to that volume yourself.",
             )
         elif volume_of(claim.live):
             restorer.fail(
                 claim.place,
-                f"It exists, with another volume. Its old one, {old}, is kept until {text(record.told, 'until')}. --replace exchanges them.",
+                f"A PVC of this name exists and is bound to another volume. The original volume {old} is retained until {text(record.told, 'until')}. To switch the PVC to the original volume, run the same command with --replace.",
             )
         else:
             keepers[record.name] = record
     if not (claims := [each for each in claims if each.place not in restorer.failed]):
         return
-    remedy = f"Check that the operator runs: kubectl -n {kept[0].own_namespace} get pods. Then run the same line again: it continues."
+    remedy = f"Check that Countersign's operator is running: kubectl -n {kept[0].own_namespace} get pods. Then run the same command again to continue."
     free = {"", *(uid_of(each.live) for each in claims)}
 
     def taken() -> list[JsonObject]:
@@ -129,15 +132,18 @@ def bring_claims(
     )
     for record in keepers.values():
         give(cluster, record, namespaces)
-    until(terminal, lambda: not taken(), "the operator has freed the volumes", remedy)
+    until(terminal, lambda: not taken(), "the operator has made the volumes available", remedy)
     restorer.run(each for each in claims if not each.live)
-    until(terminal, are_bound, "all claims have their old volumes", remedy)
+    until(terminal, are_bound, "all PVCs are bound to their original volumes", remedy)
     # It was there without a volume, and a storage driver may have been quicker.
     waited = [each for each in claims if each.live]
     found = look(cluster, (each.place for each in waited))
     for claim in waited:
         if volume_of(found[claim.place] or {}) != volume_of(claim.wanted):
-            restorer.fail(claim.place, "It has got another volume. --replace exchanges them.")
+            restorer.fail(
+                claim.place,
+                "The PVC was bound to a new volume first. To switch the PVC to the original volume, run the same command with --replace.",
+            )
 
 
 def give(cluster: Cluster, record: Record, namespaces: Mapping[str, str]) -> None:
@@ -184,7 +190,7 @@ def put_claims_aside(
             == "Delete"
         ):
             raise CountersignError(
-                f"{user.place.words} uses a claim that is to be replaced, and its claims would be deleted with it. Set its persistentVolumeClaimRetentionPolicy.whenDeleted to Retain. Then run the same line again."
+                f"{user.place.words} uses a PVC that --replace would replace, and recreating the workload would delete its PVCs. Set its spec.persistentVolumeClaimRetentionPolicy.whenDeleted to Retain, then run the same command again."
             )
     for claim in claims:
         if volume := volume_of(claim.live):
@@ -197,7 +203,7 @@ def put_claims_aside(
                 "patch", "persistentvolume", volume, "--type=merge", f"--patch={json.dumps(patch)}"
             )
             terminal.say(
-                f"The newer data of claim {claim.place.called} stays in the volume {volume}, on Retain."
+                f"The newer data of PVC {claim.place.called} remains in PersistentVolume {volume}, whose reclaim policy is now Retain. Delete that volume yourself when you no longer need it."
             )
     for each in (*users, *claims):
         restorer.remove(each)

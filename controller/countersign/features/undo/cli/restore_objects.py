@@ -99,7 +99,9 @@ class Restorer:
                     at_once(*(partial(self._attempt, each) for each in saved))
                 if len(waiting) > _BATCH:
                     done = min(start + _BATCH, len(waiting))
-                    self._terminal.say(f"Objects of this stage: {done} of {len(waiting)} ...")
+                    self._terminal.say(
+                        f"Processed {done} of {len(waiting)} objects in this stage ..."
+                    )
 
     def _saved(self, steps: Sequence[Step]) -> list[Step]:
         """Save what the steps overwrite or delete. Returns those that may go on."""
@@ -109,10 +111,14 @@ class Restorer:
             if is_loss and not self._accept_loss:
                 self.fail(
                     step.place,
-                    f"Its current contents cannot be saved: {self._journal.fault}. --accept-loss goes on, and loses them permanently.",
+                    f"Its current contents cannot be saved first: {self._journal.fault}. Copy them yourself if you need them, then run the same command with --accept-loss, which loses them permanently.",
                 )
             else:
-                self._terminal.say(yellow(f"Not saved: {step.place.words}: {self._journal.fault}."))
+                self._terminal.say(
+                    yellow(
+                        f"Warning: continuing without saving the current version of {step.place.words}, so this step cannot be reversed: {self._journal.fault}."
+                    )
+                )
         return [each for each in steps if each.place not in self.failed]
 
     def finish(self) -> None:
@@ -135,13 +141,15 @@ class Restorer:
 
     def fail(self, place: Place, why: str) -> None:
         self.failed.add(place)
-        self._terminal.say(red(f"Not back: {place.words}."), f" {why}")
+        self._terminal.say(red(f"Not restored: {place.words}."), f" {why}")
 
     def remove(self, step: Step) -> None:
         """Save the live object, and delete it. Raises KubectlError."""
         step = step._replace(action=Action.DELETE, live=get(self._cluster, step.place.path))
         if not self._saved([step]):
-            raise KubectlError(f"{step.place.words} is not deleted, since it cannot be saved.")
+            raise KubectlError(
+                f"{step.place.words} was not replaced, because its current version cannot be saved first. Copy it yourself, then run the same command with --accept-loss."
+            )
         self._delete(step)
 
     def _delete(self, step: Step) -> None:
@@ -174,7 +182,7 @@ class Restorer:
             elif error.not_permitted:
                 self.fail(
                     step.place,
-                    f"{error.answer.splitlines()[-1]}. A cluster administrator can run the same command.",
+                    f"{error.answer.splitlines()[-1]}. Ask a cluster administrator to run the same command.",
                 )
             elif not (error.not_found and step.action is Action.DELETE):
                 self.fail(step.place, str(error))
@@ -209,7 +217,7 @@ class Restorer:
                     raise
                 if not self._replace:
                     raise KubectlError(
-                        "The new object of this name cannot be changed that far. --replace deletes it first."
+                        "A newer object has this name, and its immutable fields differ. To delete it and restore the original, run the same command with --replace."
                     ) from None
                 self.remove(step)
         return step.live if step.action is Action.FINISH else self._create(step)
@@ -253,10 +261,12 @@ class Restorer:
                     raise
             else:
                 self._terminal.say(
-                    f"service/{place.name} has {what}, since another Service has the old."
+                    f"Service {place.called} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
                 )
                 return made
-        raise KubectlError("Other Services have its addresses.")
+        raise KubectlError(
+            "Other Services now use its cluster IP or node ports. Free them, then run the same command again."
+        )
 
     def _with_status(self, step: Step, written: JsonObject) -> JsonObject:
         status = mapping(step.wanted, "status")
@@ -341,7 +351,9 @@ class Restorer:
             self._update(step.place, written, managed)
         except KubectlError as error:
             self._terminal.say(
-                yellow(f"Back, but not under its old owner or field managers: {step.place.words}."),
+                yellow(
+                    f"Restored {step.place.words}, but not its owner references or field managers. Fix this error, then run the same command again:"
+                ),
                 f" {error}",
             )
 
@@ -364,7 +376,9 @@ class Restorer:
                 live = self._cluster.raw("get", place.path)
             else:
                 return answer
-        raise KubectlError("Somebody changes it without pause.")
+        raise KubectlError(
+            "Another client keeps updating it. Pause that client, then run the same command again."
+        )
 
 
 def _was_created(step: Step) -> bool:

@@ -187,11 +187,11 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
             "system:serviceaccount:"
         ):
             raise CountersignError(
-                f"Agents cannot do this. Ask the person you work for to run: {program()} {command}"
+                f"Agents may not run this command. Ask the person you work for to run: {program()} {command}"
             ) from None
         if error.not_permitted:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis runs with your own login, which lacks that right. An administrator, or somebody with the ClusterRole countersign-undo, can run: {program()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo, to run: {program()} {command}"
             ) from None
         raise
 
@@ -243,12 +243,12 @@ def newest(
         return None  # the history may have a change, such as a signed stop
     if not made:
         raise CountersignError(
-            f"Nothing was deleted: {found[0].words} is still there. To see what was changed: {program()} changes -n {found[0].called}"
+            f"Nothing was deleted: {found[0].words} still exists. To list what was changed in it, run: {program()} changes -n {found[0].called}"
         )
     if made[1:]:
         older = ", ".join(f"{each.name} ({text(each.told, 'approved')})" for each in made[1:])
         terminal.say(
-            f"{len(made)} deletions of {name} are kept. This is the newest. Use these names for the older ones: {older}\n"
+            f"{len(made)} deletions of {name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
         )
     return made[0]
 
@@ -336,7 +336,7 @@ def revoke(
 
     if kept and not wait:
         terminal.say(
-            "This cluster's operator cannot end the old approval: it is valid until it expires."
+            "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again."
         )
         return
 
@@ -350,8 +350,8 @@ def revoke(
     until(
         terminal,
         have_ended,
-        "the operator has ended the old signatures",
-        "Check that it runs, and is as new as this plugin.",
+        "the operator has revoked the approvals of the deletion",
+        "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
     )
 
 
@@ -418,7 +418,7 @@ def until(terminal: Terminal, holds: Callable[[], bool], what: str, remedy: str)
         if attempt == _SOON:
             terminal.say(f"Waiting until {what} ...")
         time.sleep(_SECONDS)
-    raise CountersignError(f"Gave up after two minutes of waiting until {what}. {remedy}")
+    raise CountersignError(f"Timed out after two minutes while waiting until {what}. {remedy}")
 
 
 def ask(terminal: Terminal, question: str, option: str) -> str:
@@ -426,7 +426,7 @@ def ask(terminal: Terminal, question: str, option: str) -> str:
     try:
         return terminal.ask(question)
     except NoTerminalError as error:
-        raise NoTerminalError(f"{error}\nIn scripts, add {option}.") from None
+        raise NoTerminalError(f"{error}\nTo continue without a prompt, add {option}.") from None
 
 
 def deleted(record: Record, volumes: Mapping[str, JsonObject], now: datetime) -> str:
@@ -454,4 +454,4 @@ def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
 
 
 def volume_lines(volumes: Sequence[JsonObject]) -> list[str]:
-    return [f"claim {text(each, 'claim')}, {text(each, 'size')}" for each in volumes]
+    return [f"PVC {text(each, 'claim')}, {text(each, 'size')}" for each in volumes]

@@ -35,7 +35,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.presentation.change_requests import in_one_unit
 
-_AGAIN = "To find out what delays it, use kubectl describe. Then run the same line again."
+_AGAIN = "Use `kubectl describe` to see what blocks the deletion, such as a finalizer. Then run the same command again."
 
 
 class Wishes(NamedTuple):
@@ -53,7 +53,7 @@ class Wishes(NamedTuple):
 def agree(terminal: Terminal, question: str, option: str) -> None:
     """Raises CountersignError unless the person says yes."""
     if ask(terminal, f"{question} [y/N] ", option).lower() not in ("y", "yes"):
-        raise CountersignError("Nothing was changed.")
+        raise CountersignError("Cancelled. Nothing was changed.")
 
 
 def wait_for_the_end(cluster: Cluster, terminal: Terminal, record: Record) -> None:
@@ -104,8 +104,8 @@ def _check_unused(cluster: Cluster, claims: Iterable[Place]) -> None:
                 for each in items(pod, "spec", "volumes")
             ):
                 raise CountersignError(
-                    f"The data is safe, and the pod {name_of(pod)} still uses it. Kubernetes cannot stop the deletion of claim {claim.called}. "
-                    "When it suits you, stop that pod's workload, and run the same line again."
+                    f"PVC {claim.called} is terminating, but pod {name_of(pod)} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
+                    "At a convenient time, scale that pod's workload to zero, then run the same command again."
                 )
 
 
@@ -158,10 +158,14 @@ class Run:
 
         def again(step: Step) -> Step:
             if (found := live[step.place]) is None:
-                return step.leave("you may not read it")
+                return step.leave(
+                    "you do not have permission to read it. Ask a cluster administrator to run the same command"
+                )
             if step.action is Action.DELETE:
                 if found and uid_of(found) == uid_of(step.live) and not is_ending(found):
-                    return step.leave("it still exists")
+                    return step.leave(
+                        "it still exists after its deletion. Run the same command again"
+                    )
                 return step._replace(action=Action.NOTHING, left="")
             after = (
                 step_for(step.changes, found)
@@ -173,9 +177,13 @@ class Run:
                 action = Action.STAYS if step.left else Action.NOTHING
                 return after._replace(action=action, left=step.left)
             if step.action is Action.REPLACE and after.action is Action.DIFFERS:
-                return after.leave("it is not as before: a controller may have changed it again")
+                return after.leave(
+                    "it differs from its previous version again, probably because a controller changed it. Fix it in that controller's configuration"
+                )
             if after.action in WRITING and after.action is not Action.FINISH:
-                return after.leave("it is not as before")
+                return after.leave(
+                    "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"
+                )
             return after
 
         return [again(each) if each.place in written else each for each in steps]
@@ -258,7 +266,7 @@ class Run:
             ):
                 restorer.fail(
                     step.place,
-                    f"It is not started, since it would run without the data of claim {', '.join(needed)}.",
+                    f"It would start without the data of PVC {', '.join(needed)}. Fix the error for that PVC above, then run the same command again.",
                 )
         restorer.run(
             [each for each in steps if each.action in WRITING and each.place not in restorer.failed]
@@ -306,7 +314,7 @@ class Run:
         )
         if restorer.failed:
             raise CountersignError(
-                "Nothing else can come back without its namespace. Mend the cause, then run the same line again."
+                "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
             )
         return {
             place.name: uid_of(found[place] or get(self._cluster, place.path)) for place in places
@@ -335,9 +343,11 @@ class Run:
             )
             self._terminal.say(
                 yellow(
-                    f"{maker} has created a new namespace {name_of(namespace)}, {in_one_unit(self._now - created)} ago."
+                    f"{maker} created a new namespace named {name_of(namespace)} {in_one_unit(self._now - created)} ago. It is not the namespace that was deleted."
                 )
             )
             agree(
-                self._terminal, "People who use it get this data. Put it there?", "--into-existing"
+                self._terminal,
+                "Everyone with access to the new namespace will be able to read the restored data. Restore into it?",
+                "--into-existing",
             )

@@ -52,7 +52,9 @@ def unrecorded(cluster: Cluster, signed: Sequence[Record], changes: Sequence[Cha
     seen = [each for record in signed for each in parse_inventory(record.inventory)]
     places = {each.place for each in missing(seen, (each.entry for each in changes))} - known
     return [
-        Step(Action.CANNOT, place, (), {}, {}).leave("the history has no entry of its deletion")
+        Step(Action.CANNOT, place, (), {}, {}).leave(
+            "its deletion is missing from the history. Recreate it from your own manifests or backups"
+        )
         for place, found in look(cluster, places).items()
         if not found
     ]
@@ -75,7 +77,7 @@ def selected_changes(cluster: Cluster, store: Store, choice: Choice) -> list[Cha
     for name in choice.names:
         if len({each.place.namespace for each in selected if is_called(name, each.place)}) > 1:
             raise CountersignError(
-                f"{name!a} has changes in several namespaces. Choose one with -n."
+                f"{name!a} has changes in several namespaces. Choose one with -n NAMESPACE."
             )
     if not choice.names or choice.by or choice.since:
         return changes

@@ -57,41 +57,47 @@ from countersign.kube.times import parse_time, render_time
 from countersign.presentation.change_requests import in_one_unit
 
 _EXAMPLES: Final = """\
-  {program} undo --by kiro --since 2h    take back what this agent deleted and changed
-  {program} undo change-3f9a1c0b77d2     one change, as `changes` lists it
-  {program} undo                         what people signed away, and for how long it can come back
-  {program} undo payments                the namespace, with its data and all that was in it
-  {program} undo payments/data           one volume claim, or another object
+  {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
+  {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
+  {program} undo                         list the approved deletions that can still be restored
+  {program} undo payments                restore a deleted namespace with its volumes and objects
+  {program} undo payments/data           restore one PVC or other object
 
-Interrupted? Run the same line again: the command continues."""
+If undo is interrupted, run the same command again to continue."""
 
 
 def undo_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "undo",
-        "Take back what an agent did, or bring back what people signed away. It shows the steps, and asks.",
+        "Revert an agent's changes, or restore what was deleted with approval. The command shows its plan and asks before it changes anything.",
         _EXAMPLES,
     )
     parser.add_argument(
         "name",
         nargs="*",
         metavar="NAME",
-        help="a namespace, NAMESPACE/NAME of an object, a change request, or changes",
+        help="what to undo: a namespace, an object as NAMESPACE/NAME or KIND/NAME, a change request, or names from `changes`",
     )
     add_choice(parser)
     for flags, does in (
-        (["-y", "--yes"], "do it without asking"),
-        (["--created"], "also delete what the agent made"),
+        (["-y", "--yes"], "apply the plan without asking for confirmation"),
+        (["--created"], "also delete the objects that the agent created"),
         (
             ["--into-existing"],
-            "also put the data into a new namespace that somebody has created under the same name",
+            "restore into a namespace even if somebody has created it again since the deletion",
         ),
-        (["--replace"], "the same, and put aside the new objects that have the names of old ones"),
+        (
+            ["--replace"],
+            "like --into-existing, and also replace newer objects that have the same names; they are saved first",
+        ),
         (
             ["--privileged"],
-            "also write, without asking, what agents may not write themselves",
+            "do not ask before writing privileged objects that agents may not write themselves",
         ),
-        (["--accept-loss"], "also overwrite Secrets and delete objects that cannot be saved first"),
+        (
+            ["--accept-loss"],
+            "overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
+        ),
     ):
         parser.add_argument(*flags, action="store_true", help=does)
     parser.add_argument(
@@ -100,7 +106,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         action="append",
         default=[],
         metavar="KIND/NAME",
-        help="leave this object out; may be repeated",
+        help="skip this object (repeatable)",
     )
     options = parser.parse_intermixed_args(arguments)
     cluster, terminal, now = kubectl_of(options), Terminal(), SystemClock().now()
@@ -133,7 +139,7 @@ def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
             volumes_in_words(items(each.told, "volumes")),
             deleted(each, volumes, now),
             text(each.told, "requester"),
-            ", ".join(items(each.told, "signers")) or "own work",
+            ", ".join(items(each.told, "signers")) or "nobody (own work)",
             in_one_unit(parse_time(text(each.told, "until")) - now),
         )
         for each in kept
@@ -142,11 +148,11 @@ def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
     ]
     if not rows:
         terminal.say(
-            f"Nothing that people signed away can come back. For what agents did alone: {program()} changes"
+            f"There is no approved deletion to restore. To list the changes that agents made without approval, run: {program()} changes"
         )
         return
-    terminal.table(("NAME", "KEPT", "DELETED", "BY", "SIGNED BY", "TIME LEFT"), rows)
-    terminal.say(f"\nBring one back: {program()} undo NAME")
+    terminal.table(("NAME", "RETAINED", "DELETED", "BY", "APPROVED BY", "TIME LEFT"), rows)
+    terminal.say(f"\nTo restore one, run: {program()} undo NAME")
 
 
 def undo(
@@ -170,7 +176,7 @@ def undo(
         store.open_after_rollback(record.own_namespace)
     if record and ANNOTATION_DISCARD in record.annotations:
         raise CountersignError(
-            f"Somebody has discarded the kept data of {record.words}, which is being deleted now."
+            f"Cannot restore {record.words}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
         )
     called = {each.name: each.called for each in kept}
     chosen = (
@@ -218,13 +224,13 @@ def undo(
     for name in wishes.without:
         if not any(is_called(name, each.place) for each in steps):
             raise CountersignError(
-                f"--except {name!a} matches none of the selected objects. Nothing was changed."
+                f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: `{program()} changes` lists the objects."
             )
     steps = [
         each for each in steps if not any(is_called(name, each.place) for name in wishes.without)
     ]
     if record:  # 3
-        terminal.say(bold(f"Bring back {record.words}"))
+        terminal.say(bold(f"Restore {record.words}"))
         terminal.facts(_facts(record, steps, deleted(record, volumes, now)))
     _show(
         terminal,
@@ -235,10 +241,12 @@ def undo(
         ],
     )
     if not record and not any(each.action in WRITING for each in steps):
-        terminal.say("There is nothing that this command can take back.")
+        terminal.say(
+            "Nothing was changed: none of the selected objects needs a step that undo can take."
+        )
         return report(terminal, run, steps, steps, set(), None)
     if not wishes.yes:
-        agree(terminal, "Bring it back?" if record else "Take it back?", "--yes")
+        agree(terminal, "Restore it?" if record else "Undo these changes?", "--yes")
     if not wishes.privileged:
         _ask_about_power(cluster, terminal, steps, signed)
     failed = run.carry_out(steps, signed)  # 4
@@ -260,14 +268,17 @@ def _facts(
     )
     own = {text(each, "claim") for each in volumes}
     others = [
-        f"claim {each.place.called}"
+        f"PVC {each.place.called}"
         for each in steps
         if each.place.kind == CLAIMS and each.place.called not in own
     ]
     yield "Deleted", [f"{when} by {text(record.told, 'requester')}"]
-    yield "Signed by", [", ".join(items(record.told, "signers")) or "nobody: it was own work"]
     yield (
-        "Comes back",
+        "Approved by",
+        [", ".join(items(record.told, "signers")) or "nobody (own work needs no approval)"],
+    )
+    yield (
+        "Restores",
         [
             volumes_in_words(volumes),
             *volume_lines(volumes),
@@ -275,8 +286,8 @@ def _facts(
             *([counted] if counted else []),
         ],
     )
-    yield "Not kept", [red(each) for each in not_copied(record)]
-    yield "Kept until", [text(record.told, "until")]
+    yield "Not restorable", [red(each) for each in not_copied(record)]
+    yield "Retained until", [text(record.told, "until")]
 
 
 def _note(step: Step) -> str:
@@ -288,7 +299,7 @@ def _note(step: Step) -> str:
         filter(
             None,
             (
-                "puts back the Secret's old value" if is_old_value else "",
+                "restores the Secret's previous value" if is_old_value else "",
                 step.note,
                 grants(step.wanted) if step.action in WRITING else "",
             ),
@@ -335,7 +346,13 @@ def _ask_about_power(
     ]
     if found := list(powerful(cluster, shown, away)):
         terminal.say(
-            yellow(f"Agents may not write these themselves: {', '.join(found)}."),
-            f" An agent can make up a change. To read one: {program()} changes NAME",
+            yellow(
+                f"This undo would use your permissions to write privileged objects that agents may not write themselves: {', '.join(found)}."
+            ),
+            f"\nAn agent could have forged their history entries. Review each one first: {program()} changes KIND/NAME -n NAMESPACE",
         )
-        agree(terminal, "Do you know them as yours?", "--privileged")
+        agree(
+            terminal,
+            "Have you checked that their previous versions are legitimate, and do you want to write them?",
+            "--privileged",
+        )

@@ -71,7 +71,7 @@ def with_release(steps: Sequence[Step], record: Place, live: Sequence[JsonObject
     if first > 1 and (not live or max(others, default=0) > first):
         why = (
             f"the Helm release {release} has a later revision, or you may not read its records. "
-            f"Whoever may run Helm there can use: helm rollback {release} {first - 1} -n {record.namespace}"
+            f"Ask somebody with Helm access to that namespace to run: helm rollback {release} {first - 1} -n {record.namespace}"
         )
         return [each.leave(why) if belongs(each, record) else each for each in steps]
     return [_removed(each, own) if first > 1 and belongs(each, record) else each for each in steps]
@@ -84,7 +84,9 @@ def without_reinstalled(steps: Sequence[Step]) -> list[Step]:
         for each in steps
         if revision_of(each.place.name)[0] and each.action is Action.DIFFERS
     ]
-    why = "somebody has installed its Helm release again. --replace saves and replaces that"
+    why = (
+        "somebody has reinstalled its Helm release. To save and replace that release, add --replace"
+    )
     return [
         each.leave(why)
         if each.action in WRITING and any(belongs(each, record) for record in taken)

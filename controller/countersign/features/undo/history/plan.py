@@ -190,12 +190,16 @@ def step_for(
     fields, wanted = rewind.open_fields(), rewind.state
     if rewind.above and not (wanted or rewind.was_deleted):  # an earlier one came and went
         fields, wanted = rewind.open_above, rewind.above
-    left = f"changed since, and left: {listed(fields, _NAMED)}" if fields else ""
+    left = (
+        f"somebody else has changed these fields since, so they are not reverted: {listed(fields, _NAMED)}"
+        if fields
+        else ""
+    )
     action, note = Action.NOTHING, ""
     if rewind.was_deleted:
         action, note = _after_deletion(place, rewind, live, replace=replace)
         if action is Action.DIFFERS:
-            left = f"another object has its name, and differs in {note}. --replace saves and replaces it"
+            left = f"a newer object has its name and differs in {note}. To save and replace it, add --replace"
         if action is not Action.REPLACE and rewind.above and rewind.above != live:
             wanted = rewind.above
             action, note = _after_updates(place, wanted, live)
@@ -204,7 +208,9 @@ def step_for(
         left, fields = note if created and action is Action.STAYS else "", []
     elif not live:
         if made and made[0].entry.operation == UPDATE and made[-1].entry.operation != DELETE:
-            left = "somebody has deleted it since"
+            left = (
+                "somebody has deleted it since. Recreate it from your own manifests if you need it"
+            )
     elif wanted:
         action, note = _after_updates(place, wanted, live)
         left = "; ".join(filter(None, (left, rewind.lost)))
@@ -234,7 +240,7 @@ def _after_updates(place: Place, wanted: JsonObject, live: JsonObject) -> tuple[
     if place.kind == CLAIMS and any(path[-1] == "storage" for path in paths):
         return Action.CANNOT, "a volume cannot shrink"
     if text(live, "spec", "type") == "LoadBalancer" != text(wanted, "spec", "type"):
-        fields += "; it gives up the address of its load balancer"
+        fields += "; this releases the address of its load balancer"
     return Action.CHANGE_BACK, fields
 
 
@@ -260,13 +266,19 @@ def _may_delete(wanted: JsonObject, live: JsonObject) -> bool:
 
 def _after_creation(place: Place, rewind: _Rewind, *, created: bool) -> tuple[Action, str]:
     if place.kind in HOLD_MORE:
-        return Action.STAYS, "it is new, and may hold others' data"
+        return (
+            Action.STAYS,
+            "it is new, but may contain other people's data. Delete it yourself if you are sure",
+        )
     if not created:
-        return Action.STAYS, "it is new: --created deletes it"
+        return Action.STAYS, "it is new. To delete it, add --created"
     return (
-        (Action.DELETE, "with all that it owns")
+        (Action.DELETE, "also deletes the objects that it owns")
         if rewind.is_untouched
-        else (Action.STAYS, "it is new, but somebody may have changed it since")
+        else (
+            Action.STAYS,
+            "it is new, but somebody may have changed it since. Check it, and delete it yourself",
+        )
     )
 
 
@@ -277,14 +289,14 @@ def _after_deletion(
         return (
             (Action.NOTHING, "")
             if live
-            else (Action.STAYS, "deleted, and not created again: it would run a second time")
+            else (Action.STAYS, "not recreated, because it would run a second time")
         )
     if not rewind.state:
         return Action.STAYS if live else Action.CANNOT, rewind.lost
     if not live or text(live, "metadata", "deletionTimestamp"):
         return Action.BRING_BACK, {
-            "jobs.batch": "suspended",
-            DEFINITIONS: "without its objects",
+            "jobs.batch": "restored as suspended, so that it does not run again",
+            DEFINITIONS: "without its custom resources",
         }.get(place.kind, rewind.lost)
     old, new = (_comparable(place, each) for each in (rewind.state, live))
     for member in ("labels", "annotations"):  # controllers add their own
