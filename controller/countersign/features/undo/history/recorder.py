@@ -15,6 +15,7 @@ from prometheus_client import CollectorRegistry
 
 from countersign.agent_rules import deployer_suspensions
 from countersign.agent_rules.table import UNKEPT_SECRET
+from countersign.api.history import name_of_creation, store_of
 from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
@@ -27,15 +28,7 @@ from countersign.decision.response import Answer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import takes_others_along
 from countersign.features.undo.history.bodies import body_of
-from countersign.features.undo.history.entry import (
-    LABEL_ASIDE,
-    MOST_BYTES,
-    Entry,
-    Place,
-    name_of_creation,
-    pack,
-    store_of,
-)
+from countersign.features.undo.history.entry import LABEL_ASIDE, MOST_BYTES, Entry, Place, pack
 from countersign.features.undo.history.entry_writer import EntryWriter, Failure
 from countersign.features.undo.history.kinds import is_passing, is_sealed
 from countersign.features.undo.history.storage import HELM, new_name, trial_write
@@ -45,6 +38,7 @@ from countersign.http.posts import Reply
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import JsonObject, items, mapping, strings, text, uid_of
 from countersign.kube.errors import UnableError
+from countersign.webhook.dependencies import StoreUnwritableError
 
 _SECONDS: Final = 4.0
 _PAUSE: Final = 0.2
@@ -54,10 +48,6 @@ _READY: Final = (Outcome.APPROVED, Outcome.EXECUTED)
 _MOST_BEHIND: Final = 16
 # Where no environment keeps anything; the record of a signed deletion may say more.
 _AT_LEAST: Final = timedelta(days=1)
-
-
-class StoreUnwritableError(UnableError):
-    """The history takes no entry now."""
 
 
 class Recorder:
