@@ -404,19 +404,28 @@ def _error(printed: str) -> KubectlError:
     if remedy := _remedy(answer):
         return KubectlError(remedy, answer)
     if KubectlError("", answer).not_permitted:
-        is_account = 'User "system:serviceaccount:' in answer
-        who = (
-            "If you are an AI agent, ask the person you work for"
-            if is_account
-            else "Reviewers need the ClusterRole countersign-reviewer"
-        )
-        return KubectlError(
-            f"{_last_line(answer)}\n{who}; everybody else may read with countersign-viewer.", answer
-        )
+        return KubectlError(f"{_last_line(answer)}\n{_suggest_permission(answer)}", answer)
     return KubectlError(
         answer
         or "kubectl failed without an error message, probably because it was interrupted. Run the command again.",
         answer,
+    )
+
+
+def _suggest_permission(answer: str) -> str:
+    """Whom to ask after RBAC has denied a request.
+
+    A ClusterRole of the chart is named only if it grants that request.
+    """
+    if 'User "system:serviceaccount:' in answer:
+        return "If you are an AI agent, ask the person you work for. Otherwise, ask a cluster administrator for this permission."
+    ours = re.search(rf'cannot (\w+) resource "(\w+)" in API group "{re.escape(GROUP)}"', answer)
+    if ours and ours[1] in ("get", "list", "watch"):
+        return "Ask a cluster administrator for the ClusterRole countersign-reviewer if you approve change requests, or countersign-viewer if you only read them."
+    if ours and ours.groups() == ("create", "approvals"):
+        return "Ask a cluster administrator for the ClusterRole countersign-reviewer."
+    return (
+        "Ask a cluster administrator to grant you this permission, or to run the command for you."
     )
 
 

@@ -80,6 +80,14 @@ class Terminal:
     def width(self) -> int:
         return shutil.get_terminal_size().columns
 
+    def supports(self, characters: str) -> bool:
+        """Whether the output's encoding has these characters."""
+        try:
+            characters.encode(self._out.encoding or "utf-8")
+        except UnicodeEncodeError:
+            return False
+        return True
+
     def say(self, *parts: Part) -> None:
         """One line, or several, at once: the program may wait after them."""
         self._out.write("".join(map(self._shown, parts)) + "\n")

@@ -4,9 +4,7 @@ A dry run proves the protection. Other findings come from the operator's reports
 doctor_setup.py.
 """
 
-import json
-from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
 from functools import partial
@@ -17,6 +15,7 @@ from countersign.api.retention import HISTORY_WRITABLE
 from countersign.cli.accounts import absent_accounts, names_of
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.doctor_labels import check_labelling
+from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
     NAMED,
     ClusterCheck,
@@ -41,8 +40,9 @@ from countersign.cli.kubectl import (
     list_all,
     list_if_allowed,
 )
+from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.suspended_agents import check_suspensions
-from countersign.cli.terminal import Terminal, bold, green, red, yellow
+from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,
@@ -94,7 +94,7 @@ def doctor_command(
         "Verify with a dry run that protection is in force, and list open problems with their remedies. The exit status is 1 if a check fails; warnings change it only with --strict.",
         _EXAMPLES,
     )
-    parser.add_argument("-o", "--output", choices=["json"], help="print the findings as JSON")
+    add_output_flag(parser, "the findings")
     parser.add_argument(
         "--strict",
         action="store_true",
@@ -105,47 +105,17 @@ def doctor_command(
     findings += [finding for check in workstation_checks for finding in check()]
     bypasses = sum(finding.bypass for finding in findings)
     in_force = all(finding.state is not State.FAILED for finding in findings)
-    terminal = Terminal()
     if options.output:
-        terminal.say(
-            json.dumps(
-                {
-                    "inForce": in_force,
-                    "openBypasses": bypasses,
-                    "findings": [asdict(finding) for finding in findings],
-                },
-                indent=2,
-            )
-        )
+        document = {
+            "inForce": in_force,
+            "openBypasses": bypasses,
+            "findings": [asdict(finding) for finding in findings],
+        }
+        print_document(document, options.output)
     else:
-        show(findings, terminal)
-        terminal.say("")
-        terminal.say(bold("Summary: "), summary(findings))
+        show_findings(findings, Terminal())
+        show_summary(findings, Terminal(), strict=options.strict)
     return 0 if in_force and not (options.strict and bypasses) else 1
-
-
-def summary(findings: Sequence[Finding]) -> str:
-    count = Counter(finding.state for finding in findings)
-    counted = f"{count[State.OK]} OK, {count[State.CHECK]} to check, {count[State.FAILED]} failed."
-    if count[State.FAILED]:
-        return f"{counted} Protection is missing or not proven: start with the first FAILED line."
-    if bypasses := sum(finding.bypass for finding in findings):
-        return f"{counted} The dry run was denied, but agents may bypass Countersign: see the {bypasses} marked [bypass]."
-    return f"{counted} The dry run was denied, and no direct bypass was found."
-
-
-def show(findings: Iterable[Finding], terminal: Terminal) -> None:
-    colour = {State.OK: green, State.CHECK: yellow, State.FAILED: red}
-    for finding in findings:
-        terminal.say(
-            colour[finding.state](f"{finding.state.upper():<8}"),
-            finding.message,
-            yellow(" [bypass]" if finding.bypass else ""),
-        )
-        for detail in finding.details:
-            terminal.say(f"{'':<10}{detail}")
-        if finding.remedy:
-            terminal.say(f"{'':<8}", bold("Remedy: "), finding.remedy)
 
 
 def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()) -> list[Finding]:

@@ -120,6 +120,10 @@ def protect_command(arguments: Sequence[str]) -> int:
     if labels:
         for line in coverage(cluster, document, labels):
             Terminal().say(line)
+    if not old and options.required is None and not options.people_confirm:
+        Terminal().say(
+            f"This environment will require {_REQUIRED} approvals, the default of `protect`. To change that, add --required NUMBER."
+        )
     return submit(options, [document], replace=True)
 
 
@@ -247,8 +251,9 @@ def check(cluster: Cluster, document: JsonObject) -> None:
     # One person asks to register another Reviewer, and so cannot sign for it.
     spare = 1 if len(able) == len(people) else 0
     if len(able) < required + spare:
+        why = " One more is needed, because nobody may approve their own request." if spare else ""
         raise CountersignError(
-            f"Too few reviewers: approvals required: {required}; eligible reviewers: {len(able)}{' (' if able else ''}{', '.join(able)}{')' if able else ''}. "
-            "{required + spare} are needed{', because nobody may approve their own request' if spare else ''}. Nothing was changed. Lower --required, or first register another reviewer:\n"
+            f"Too few reviewers. Approvals required: {required}. Eligible reviewers: {', '.join(able) or 'none'}.{why} "
+            "Nothing was changed. Lower --required, or first register another reviewer:\n"
             f"  {program()} add reviewer NAME --keys FILE{f' --team {teams[0]}' if teams else ''}"
         )

@@ -6,7 +6,6 @@ decision log of any length.
 """
 
 import contextlib
-import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -20,6 +19,7 @@ from countersign.api.names import GROUP
 from countersign.cli.arguments import ago, command_parser, kubectl_of
 from countersign.cli.commands.log import read_log, say, say_torn
 from countersign.cli.kubectl import Cluster, at_once, list_all
+from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.program_name import program
 from countersign.cli.terminal import Terminal, dim
 from countersign.decision.identify import names_a_machine
@@ -144,9 +144,7 @@ def report_command(arguments: Sequence[str]) -> int:
         action="store_true",
         help="also list the requesters who have no security key for confirming their own changes",
     )
-    parser.add_argument(
-        "-o", "--output", choices=["json"], help="print it as JSON, times in seconds"
-    )
+    add_output_flag(parser, "the report, with times in seconds,")
     options = parser.parse_args(arguments)
     terminal, notes = Terminal(), list[str]()
     if options.log:
@@ -163,7 +161,7 @@ def report_command(arguments: Sequence[str]) -> int:
         cases, notes = _cases_in_cluster(kubectl_of(options), options.since)
     rows = rows_of(case for case in cases if case.asked >= options.since)
     if options.output:
-        terminal.say(json.dumps([_document(row) for row in rows], indent=2))
+        print_document([_document(row) for row in rows], options.output)
         return 0
     if rows:
         terminal.table(_TITLES, [_cells(row) for row in rows])

@@ -6,7 +6,6 @@ It needs no operator, and with a file no cluster. `doctor` also shows the operat
 include other authorizers.
 """
 
-import json
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,9 +14,12 @@ from typing import Any, Final
 from countersign.api.types import Profile
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.terminal import Terminal
+from countersign.cli.output import FORMATS, print_document
+from countersign.cli.program_name import program
+from countersign.cli.terminal import Terminal, bold, green, red, yellow
 from countersign.kube.document import JsonObject, items, name_of, parse, text
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import listed
 from countersign.policies.hardened.destructive_updates import NAME as HARDENED
 from countersign.policies.hardened.policy_jail import NAME as JAIL
 from countersign.policies.hardened.policy_jail import is_jailed
@@ -39,6 +41,8 @@ _AGENT: Final = "AgentIdentity"
 _RIGHTS: Final = ("ClusterRole", "ClusterRoleBinding")
 """Every cluster has some."""
 _OPERATOR: Final = "countersign-operator"
+_NAMED: Final = 3
+_NO_BYPASS: Final = "Its permissions allow no known bypass."
 _NOT_HELD: Final = 1
 _UNUSABLE: Final = 2
 
@@ -60,10 +64,11 @@ def posture_command(arguments: Sequence[str]) -> int:
     )
     parser.add_argument("--agent", metavar="NAME", help="check only this AgentIdentity")
     parser.add_argument(
+        "-o",
         "--output",
-        choices=["markdown", "json"],
-        default="markdown",
-        help="for people, or for scripts",
+        choices=("markdown", *FORMATS),
+        type=str.lower,
+        help="the output format (default: markdown, which a terminal shows as formatted text)",
     )
     options = parser.parse_args(arguments)
     try:
@@ -84,23 +89,23 @@ def posture_command(arguments: Sequence[str]) -> int:
             )
         postures = {options.agent: postures[options.agent]}
     held = all(posture.held for posture in postures.values())
-    if options.output == "json":
+    if options.output in FORMATS:
         agents = [_as_json(name, posture) for name, posture in postures.items()]
-        sys.stdout.write(
-            json.dumps({"held": held, "authorizersAsked": False, "agents": agents}, indent=2) + "\n"
-        )
+        print_document({"held": held, "authorizersAsked": False, "agents": agents}, options.output)
+    elif options.output is None and sys.stdout.isatty():
+        _show_formatted(postures, Terminal())
     else:
         Terminal().say(_as_markdown(postures).removesuffix("\n"))
     return 0 if held else _NOT_HELD
 
 
-def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
+def postures_in(exported: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
     """The posture of each agent in a List that kubectl wrote.
 
     Raises ValueError if a needed kind is missing, and WireError for a broken object of ours.
     """
     found: dict[str, list[Any]] = {}
-    for each in items(listed, "items"):
+    for each in items(exported, "items"):
         found.setdefault(text(each, "kind"), []).append(each)
     if missing := [kind for kind in needed if kind not in found]:
         raise ValueError(
@@ -179,28 +184,54 @@ def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
     }
 
 
-def _as_markdown(postures: Mapping[str, Posture]) -> str:
-    loose = [name for name, posture in postures.items() if not posture.held]
-    summary = (
-        f"**These agents can bypass Countersign: {', '.join(loose)}.** Apply the remedies below."
-        if loose
-        else "No agent has a direct bypass."
-    )
-    if not loose and (unknown := [name for name, posture in postures.items() if not posture.known]):
-        summary = f"**The permissions of these agents cannot be determined: {', '.join(unknown)}.** See below."
+def _summarize(postures: Mapping[str, Posture]) -> tuple[str, str]:
+    """The warning, which is empty if there is none, and the text that follows it."""
+    scope = "Only roles and bindings were read; `doctor` also shows what other authorizers allow."
     if not postures:
-        summary = "No agent is registered, so no agent needs approval. Register one with `kubectl countersign add agent NAME`."
-    lines = [
-        "# What agents could do",
-        "",
-        f"{summary} Only roles and bindings were read; `doctor` also shows what other authorizers allow.",
-    ]
+        return (
+            "No agent is registered, so no agent needs approval.",
+            f"Register one with `{program()} add agent NAME`.",
+        )
+    if bypassing := [name for name, posture in postures.items() if not posture.held]:
+        warning = f"These agents can bypass Countersign: {', '.join(bypassing)}."
+        return warning, f"Apply the remedies for their direct bypasses. {scope}"
+    if unknown := [name for name, posture in postures.items() if not posture.known]:
+        return f"The permissions of these agents are unknown: {', '.join(unknown)}.", scope
+    return "", f"No agent has a direct bypass. {scope}"
+
+
+def _show_formatted(postures: Mapping[str, Posture], terminal: Terminal) -> None:
+    for name, posture in postures.items():
+        terminal.say(bold(f"Agent {name}"))
+        for each in posture.open:
+            style, kind = (red, "direct") if each.bypass.direct else (yellow, "indirect")
+            terminal.say("  ", style(f"{each.bypass.name} ({kind} bypass)"))
+            terminal.facts(
+                [
+                    ("    It may", [each.bypass.lets]),
+                    ("    Where", [each.where]),
+                    ("    Granted by", [listed(each.by, _NAMED)]),
+                    ("    Remedy", [each.bypass.remedy]),
+                ]
+            )
+        if not posture.known:
+            terminal.say("  ", yellow(BORROWED))
+        elif not posture.open:
+            terminal.say("  ", green(_NO_BYPASS))
+        terminal.say()
+    warning, rest = _summarize(postures)
+    terminal.say(red(f"{warning} ") if warning else "", rest)
+
+
+def _as_markdown(postures: Mapping[str, Posture]) -> str:
+    warning, rest = _summarize(postures)
+    lines = ["# What agents could do", "", f"**{warning}** {rest}" if warning else rest]
     for name, posture in postures.items():
         lines += ["", f"## {name}", "", *(f"- {each.sentence}" for each in posture.open)]
         if not posture.known:
             lines.append(f"- {BORROWED}")
         elif not posture.open:
-            lines.append("Its permissions allow no known bypass.")
+            lines.append(_NO_BYPASS)
     return "\n".join(lines) + "\n"
 
 

@@ -1,6 +1,5 @@
 """`kubectl countersign changes`: what agents deleted, changed and made."""
 
-import json
 import shlex
 from collections.abc import Sequence
 from datetime import datetime
@@ -10,8 +9,9 @@ from typing import Final
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster
 from countersign.cli.manifest_yaml import to_yaml
+from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.program_name import program
-from countersign.cli.terminal import Terminal, bold, green, red, write_document, yellow
+from countersign.cli.terminal import Terminal, bold, green, red, yellow
 from countersign.features.undo.cli.history_health import store_fault
 from countersign.features.undo.cli.history_reader import Choice, Store, add_choice, look
 from countersign.features.undo.cli.retained_records import own_login
@@ -28,6 +28,16 @@ from countersign.kube.words import listed
 from countersign.presentation.change_requests import in_one_unit
 
 _DID: Final = {CREATE: "created", UPDATE: "changed", DELETE: "deleted"}
+_SHOWN_VERDICTS: Final = {
+    "is back": "already undone",
+    "is back, or was never stored": "already undone, or never applied",
+    "gone": "no: the object no longer exists",
+    "in part": "partly: somebody else changed some fields since",
+    "no: changed since": "no: somebody else changed the same fields since",
+    "with --created": "yes, with --created",
+    "with --replace": "yes, with --replace",
+}
+"""`-o json` prints the keys, which scripts may compare. People read the values."""
 _EXAMPLES: Final = """\
   {program} changes --by kiro --since 2h    list the changes, one row per object
   {program} changes change-3f9a1c0b77d2     show the diff of one change
@@ -47,19 +57,19 @@ def changes_command(arguments: Sequence[str]) -> int:
         help="show the diff of this change, or all diffs of an object given as NAMESPACE/NAME or KIND/NAME",
     )
     add_choice(parser)
-    parser.add_argument("-o", "--output", choices=["json"], type=str.lower, help="for programs")
+    add_output_flag(parser, "the changes")
     options = parser.parse_intermixed_args(arguments)
     cluster, choice = (
         kubectl_of(options),
         Choice(options.by, options.since, options.namespace, options.names),
     )
     with own_login(cluster, shlex.join(["changes", *arguments])):
-        show_changes(cluster, Terminal(), choice, SystemClock().now(), as_json=bool(options.output))
+        show_changes(cluster, Terminal(), choice, SystemClock().now(), output=options.output or "")
     return 0
 
 
 def show_changes(
-    cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, *, as_json: bool = False
+    cluster: Cluster, terminal: Terminal, choice: Choice, now: datetime, *, output: str = ""
 ) -> None:
     """Raises CountersignError."""
     store = Store(cluster)
@@ -74,13 +84,14 @@ def show_changes(
     )
     changes = [each for each in changes if each.selected]
     reach = _reach(store.reach(), changes, choice)
-    if as_json:
+    if output:
         listed_changes = [
             {"name": each.entry.name, **each.entry.head(), "fields": _fields(each), "undo": verdict}
             for each, verdict in rows
         ]
-        write_document(json.dumps({"changes": listed_changes, "reach": reach}, indent=2) + "\n")
+        print_document({"changes": listed_changes, "reach": reach}, output)
         return
+    rows = [(change, _SHOWN_VERDICTS.get(verdict, verdict)) for change, verdict in rows]
     if not store.is_on:
         terminal.say(
             yellow(
@@ -114,16 +125,14 @@ def show_changes(
             f"\nTo undo one change: {program()} undo NAME\nTo undo all changes of an agent: {program()} undo --by AGENT --since TIME"
         )
     for agent, times in reach.items():
-        gaps = [
-            f" Some {pool} up to {times[pool]} had to make room."
-            for pool in (DELETIONS, UPDATES)
-            if pool in times
-        ]
-        terminal.say(
-            f"{agent}:",
-            f" kept back to {times['oldest']}." if "oldest" in times else "",
-            *map(yellow, gaps),
-        )
+        for pool in (DELETIONS, UPDATES):
+            if pool in times:
+                terminal.say(
+                    yellow(
+                        f"Warning: the history reached its size limit and evicted some {pool} by {agent} up to {times[pool]}. "
+                        "They are not listed and cannot be undone: restore them from your own manifests or backups."
+                    )
+                )
 
 
 def _reach(pushed: JsonObject, changes: Sequence[Change], choice: Choice) -> Json:
@@ -167,7 +176,7 @@ def _show_difference(terminal: Terminal, change: Change, verdict: str) -> None:
         bold(
             f"{entry.name}: {entry.username} {_DID[entry.operation]} {entry.place.words} at {render_time(entry.at)}."
         ),
-        f" Undo: {verdict}",
+        f" Can undo: {verdict}",
     )
     sides = [side(items(change.body, "fields"), member) for member in ("old", "new")]
     if "object" in change.body:

@@ -50,6 +50,10 @@ def report(
         terminal.say(
             'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
         )
+    if failed:
+        terminal.say(
+            "Fix the errors above, then run the same command again to continue. To skip an object, add --except KIND/NAME."
+        )
     reasons = (
         listed([f"{place.words}: {why.partition('. ')[0]}" for place, why in left.items()], 3)
         if left

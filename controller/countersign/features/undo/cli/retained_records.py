@@ -429,17 +429,65 @@ def ask(terminal: Terminal, question: str, option: str) -> str:
         raise NoTerminalError(f"{error}\nTo continue without a prompt, add {option}.") from None
 
 
-def deleted(record: Record, volumes: Mapping[str, JsonObject], now: datetime) -> str:
-    """How long ago the deletion was made: when its volumes were released, or without volumes, when
-    people approved it.
+def read_deletion_entries(cluster: Cluster, kept: Sequence[Record]) -> Sequence[Entry]:
+    """The history since the oldest of these deletions was requested.
+
+    Empty for somebody who may not read it. Raises KubectlError.
+    """
+    since = min((each.signed.since for each in kept if each.signed), default=None)
+    try:
+        return Store(cluster).entries(Choice(since=since)) if since else ()
+    except KubectlError as error:
+        if error.forbidden:
+            return ()
+        raise
+
+
+def describe_deletion_time(
+    record: Record,
+    entries: Iterable[Entry],
+    volumes: Mapping[str, JsonObject],
+    now: datetime,
+) -> str:
+    """How long ago the target was deleted.
+
+    Without its history entry, the release of its volumes is the best evidence. Without that, only
+    the time of the approval is known, which may be much earlier.
     """
     disks = (volumes.get(text(each, "name"), {}) for each in items(record.told, "volumes"))
-    times = [
-        text(each, "status", "lastPhaseTransitionTime")
+    released = [
+        parse_time(at)
         for each in disks
         if text(each, "status", "phase") == "Released"
+        and (at := text(each, "status", "lastPhaseTransitionTime"))
     ]
-    return f"{in_one_unit(now - parse_time(max(times, default='') or text(record.told, 'approved')))} ago"
+    approval, uid = record.signed, text(record.target, "uid")
+    recorded = (each.at for each in entries if approval and each.uid == uid and approval.has(each))
+    if deleted_at := min(recorded, default=None) or max(released, default=None):
+        return f"{in_one_unit(now - deleted_at)} ago"
+    return f"at most {in_one_unit(now - parse_time(text(record.told, 'approved')))} ago"
+
+
+def describe_approval(kept: Sequence[Record], changes: Sequence[Change]) -> str:
+    """Who approved these changes of one object, so that nobody reverts them unknowingly.
+
+    Empty if they needed no approval.
+    """
+    for record in kept:
+        approval, reviewers = record.signed, ", ".join(items(record.told, "signers"))
+        if not (approval and reviewers):
+            continue
+        approved_at = parse_time(text(record.told, "approved"))
+        for entry in (each.entry for each in changes):
+            if approval.has(entry):
+                return f"{reviewers} approved its deletion"
+            # An entry does not name its approval, so this may be another update in the same period.
+            if (
+                (entry.uid, entry.username) == (text(record.target, "uid"), approval.requester)
+                and approved_at <= entry.at <= approval.usable
+            ):
+                return f"may reverse a change that {reviewers} approved ({record.name})"
+    return ""
 
 
 def volumes_in_words(volumes: Sequence[JsonObject]) -> str:

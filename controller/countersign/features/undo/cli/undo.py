@@ -27,12 +27,14 @@ from countersign.features.undo.cli.report import not_copied, report
 from countersign.features.undo.cli.restore_claims import needed_first
 from countersign.features.undo.cli.retained_records import (
     Record,
-    deleted,
+    describe_approval,
+    describe_deletion_time,
     has_released,
     mark,
     marked_volumes,
     newest,
     own_login,
+    read_deletion_entries,
     records,
     still_there,
     volume_lines,
@@ -56,6 +58,12 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
 from countersign.presentation.change_requests import in_one_unit
 
+_STEP_NAMES: Final = {
+    Action.FINISH: "resume restore",
+    Action.STAYS: "skip",
+    Action.DIFFERS: "name conflict",
+    Action.CANNOT: "cannot undo",
+}
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
   {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
@@ -132,12 +140,13 @@ def show_kept(cluster: Cluster, terminal: Terminal, now: datetime) -> None:
     kept, volumes = at_once(lambda: records(cluster), lambda: marked_volumes(cluster))
     unmade = still_there(cluster, kept)
     kept = [each for each in kept if each.name not in unmade]
+    entries = read_deletion_entries(cluster, kept)
     newest_of = {each.called: each for each in reversed(kept)}
     rows = [
         (
             each.called if newest_of[each.called] is each else each.name,
             volumes_in_words(items(each.told, "volumes")),
-            deleted(each, volumes, now),
+            describe_deletion_time(each, entries, volumes, now),
             text(each.told, "requester"),
             ", ".join(items(each.told, "signers")) or "nobody (own work)",
             in_one_unit(parse_time(text(each.told, "until")) - now),
@@ -231,7 +240,8 @@ def undo(
     ]
     if record:  # 3
         terminal.say(bold(f"Restore {record.words}"))
-        terminal.facts(_facts(record, steps, deleted(record, volumes, now)))
+        when = describe_deletion_time(record, (each.entry for each in of_records), volumes, now)
+        terminal.facts(_facts(record, steps, when))
     _show(
         terminal,
         [
@@ -239,6 +249,7 @@ def undo(
             for each in steps
             if not record or each.action is not Action.BRING_BACK or _note(each)
         ],
+        [] if record else kept,
     )
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say(
@@ -290,6 +301,11 @@ def _facts(
     yield "Retained until", [text(record.told, "until")]
 
 
+def _name_step(step: Step) -> Part:
+    name = _STEP_NAMES.get(step.action, step.action.value)
+    return name if step.action in WRITING else yellow(name)
+
+
 def _note(step: Step) -> str:
     is_old_value = step.place.kind == "secrets" and step.action in (
         Action.CHANGE_BACK,
@@ -307,12 +323,13 @@ def _note(step: Step) -> str:
     )
 
 
-def _show(terminal: Terminal, steps: Sequence[Step]) -> None:
+def _show(terminal: Terminal, steps: Sequence[Step], kept: Sequence[Record]) -> None:
+    """`kept`: the approvals to mention beside the steps that reverse them."""
     rows = [
         (
-            each.action.value if each.action in WRITING else yellow(each.action.value),
+            _name_step(each),
             each.place.words,
-            _note(each),
+            "; ".join(filter(None, (_note(each), describe_approval(kept, each.changes)))),
         )
         for each in steps
         if each.action is not Action.NOTHING
