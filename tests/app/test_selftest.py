@@ -111,12 +111,18 @@ async def test_held_back_is_in_force():
 @pytest.mark.parametrize(
     ("answer", "begins"),
     [
-        (PASSED, "NOT IN FORCE: an agent's deletion is let through. The operator has not"),
-        (UNDECIDED, "FAILS CLOSED: deletions are refused, but only because Countersign failed"),
-        (UNANSWERED, "FAILS CLOSED: deletions are refused, but only because no webhook answers"),
+        (PASSED, "NOT IN FORCE: an agent's deletion was allowed, because the operator has not"),
+        (
+            UNDECIDED,
+            "FAILS CLOSED: deletions are denied, but only because of an internal error in Countersign",
+        ),
+        (
+            UNANSWERED,
+            "FAILS CLOSED: deletions are denied, but only because the webhook does not respond",
+        ),
         (
             FORBIDDEN,
-            "NOT TESTED: the agent countersign-selftest was refused before Countersign was asked",
+            "NOT TESTED: the API server denied agent countersign-selftest before it called Countersign",
         ),
         (
             POLICY,
@@ -145,7 +151,7 @@ async def test_audit_is_said_to_be_no_protection():
     audit = {DEFAULT: environment(mode="Audit"), CONFIGURATION: {}}
     verdict, _, _ = await run(RECORDED, objects=audit)
     assert verdict.passed
-    assert "not refused" in verdict.lines[0]
+    assert "not denied" in verdict.lines[0]
     verdict, _, _ = await run(PASSED, objects=audit)
     assert not verdict.passed, "in Audit mode too the webhook is asked"
 
@@ -205,7 +211,7 @@ async def test_what_cannot_be_thrown_away_is_told():
     assert verdict.passed
     assert (
         verdict.lines[1]
-        == f"The Namespace {NAME} is left, for the next run: WAITING FOR HUMAN SIGNATURES"
+        == f"The Namespace {NAME} could not be deleted. The next run reuses it: WAITING FOR HUMAN SIGNATURES"
     )
     assert IDENTITY not in api.objects
 
@@ -217,7 +223,7 @@ async def test_a_webhook_that_does_not_answer_holds_back_the_preparation_too():
     verdict = await SelfTest(api, agent, Stepping(), "countersign", within=5).run()
     assert not verdict.passed
     assert verdict.lines[0].startswith(
-        "FAILS CLOSED: deletions are refused, but only because no webhook answers"
+        "FAILS CLOSED: deletions are denied, but only because the webhook does not respond"
     )
     assert not agent.seen
     assert NAMESPACE not in api.objects

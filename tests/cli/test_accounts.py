@@ -29,9 +29,18 @@ def identity(*subjects):
     [
         ("agents/claude", None),
         ("ci/*", None),
-        ("agents/claud", "so this name holds nobody back. Did you mean agents/claude?"),
-        ("agent/claude", "so this name holds nobody back. Did you mean agents/claude?"),
-        ("prod/*", "There is no ServiceAccount prod/*, so this name holds nobody back."),
+        (
+            "agents/claud",
+            "so the AgentIdentity does not match anyone by that name. Correct it if it is misspelt. Did you mean agents/claude?",
+        ),
+        (
+            "agent/claude",
+            "so the AgentIdentity does not match anyone by that name. Correct it if it is misspelt. Did you mean agents/claude?",
+        ),
+        (
+            "prod/*",
+            "There is no ServiceAccount prod/*, so the AgentIdentity does not match anyone by that name. Correct it if it is misspelt.",
+        ),
     ],
 )
 def test_only_what_is_absent_is_named(subject, ends):
@@ -61,5 +70,5 @@ def test_who_may_not_look_is_told_that():
     forbidden = KubectlError("no", "Error from server (Forbidden): ... cannot list resource")
     answers = {("get", "serviceaccounts", "--all-namespaces"): forbidden}
     assert told(identity("agents/claude"), answers=answers).startswith(
-        "You may not list ServiceAccounts"
+        "You do not have permission to list ServiceAccounts"
     )

@@ -38,7 +38,7 @@ def test_the_agent_is_itself():
         ),
         pytest.param(
             KubectlError("…", "error: You must be logged in to the server (Unauthorized)"),
-            "takes only its own logins.*--context NAME",
+            "accepts only its own credentials.*--context NAME",
             id="a proxy refuses other tokens",
         ),
         pytest.param(

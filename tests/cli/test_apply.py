@@ -40,7 +40,7 @@ def test_it_is_shown_before_it_is_asked():
     assert add(cluster, cluster.typing("y"), [reviewer(usernames=["bob"])]) == 0
     shown, _, after = cluster.shown.partition("Apply this to prod-eu-1? [y/N]")
     assert "kind: Reviewer" in shown
-    assert after.split() == ["Reviewer", "bob", "is", "written."]
+    assert after.split() == ["Reviewer", "bob", "is", "applied."]
     assert cluster.written == [("create", reviewer(usernames=["bob"]))]
 
 
@@ -50,7 +50,7 @@ def test_scripts_hear_how_they_can_agree(monkeypatch):
     parser = argparse.ArgumentParser()
     apply.add_flags(parser)
     with pytest.raises(
-        NoTerminalError, match="with --yes, or print it with --dry-run=client -o yaml"
+        NoTerminalError, match=r"add --yes\. To only print them, add --dry-run=client -o yaml"
     ):
         apply.submit(parser.parse_args([]), [reviewer(usernames=["bob"])])
     assert cluster.written == []
@@ -105,7 +105,7 @@ def test_what_a_colleague_removed_meanwhile_does_not_come_back():
     cluster = FakeKubectl(reviewer(usernames=["bob"], keys=[old]))
     person = cluster.typing()
     person.ask = lambda _: cluster.put(reviewer(usernames=["bob"], keys=[])) or "y"
-    with pytest.raises(CountersignError, match="Somebody has changed Reviewer bob meanwhile"):
+    with pytest.raises(CountersignError, match="Somebody has changed Reviewer bob in the meantime"):
         add(cluster, person, [reviewer(keys=[new])])
     assert cluster.written == []
 
@@ -127,7 +127,7 @@ def test_an_agent_gets_no_rights_before_it_is_known_as_one():
     )
     for _ in range(2):
         with pytest.raises(
-            KubectlError, match=r"not in force after a minute(?s:.*) run the same line again"
+            KubectlError, match=r"not in force after a minute(?s:.*) run the same command again"
         ):
             add(cluster, cluster.typing("y"), documents)
     assert [each["kind"] for _, each in cluster.written] == ["ServiceAccount", "AgentIdentity"]
@@ -169,7 +169,8 @@ def test_an_older_cluster_gets_no_half_of_a_change(exists, said):
     with (
         patch.object(cluster, "text" if exists else "write", side_effect=KubectlError(said, said)),
         pytest.raises(
-            CountersignError, match=r"older Countersign, which does not know spec\.teams"
+            CountersignError,
+            match=r"older version of Countersign, which does not support spec\.teams",
         ),
     ):
         add(cluster, cluster.typing("y"), [reviewer(usernames=["bob", "robert"], teams=["sre"])])

@@ -27,7 +27,7 @@ def test_a_mark_that_is_itself_an_impersonation_holds_nobody():
 def test_no_answer_is_no_comfort():
     cluster = login()
     with patch.object(cluster, "write", side_effect=KubectlError("no reviews here")):
-        assert why_not_held(cluster, MARKED, "").startswith("It is unknown")
+        assert why_not_held(cluster, MARKED, "").startswith("Could not check")
 
 
 def test_of_an_account_the_operator_knows_it():
@@ -38,5 +38,5 @@ def test_of_an_account_the_operator_knows_it():
     assert why_not_held(login(), identity, "") == ""
     assert (
         why_not_held(login(), {**identity, "status": status}, "")
-        == "NOT HELD: CanImpersonate everywhere"
+        == "This agent can bypass Countersign: CanImpersonate everywhere"
     )

@@ -61,7 +61,7 @@ def test_warnings_of_a_command_that_the_person_sees_are_shown_once(
             "error: You must be logged in to the server (Unauthorized)",
             "The API server does not accept your credentials. Log in again",
         ),
-        (RBAC, f"{RBAC}\nReviewers need the ClusterRole countersign-reviewer"),
+        (RBAC, f"{RBAC}\nAsk a cluster administrator for the ClusterRole countersign-reviewer"),
         (
             OURS,
             "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",

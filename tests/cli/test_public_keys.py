@@ -84,8 +84,8 @@ def test_the_page_of_a_forge(forge, path):
 @pytest.mark.parametrize(
     ("path", "says"),
     [
-        ("/nobody.keys", "answers 404 .* Is the name right"),
-        ("/plain", "Only https is followed"),
+        ("/nobody.keys", "returned 404 .* Check the URL"),
+        ("/plain", "which must use https"),
         ("/large", "longer than 64 KiB"),
         ("/login", "is a web page, perhaps one that asks for a login"),
     ],
@@ -111,7 +111,7 @@ def test_a_server_that_nobody_vouches_for(forge, monkeypatch):
     "url", ["http://127.0.0.1:9/bob.keys", "file:///etc/passwd", "ftp://127.0.0.1/x"]
 )
 def test_only_https_is_read(url):
-    with pytest.raises(CountersignError, match="Only https is followed"):
+    with pytest.raises(CountersignError, match="which must use https"):
         keys_at(url)
 
 

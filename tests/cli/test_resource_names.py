@@ -74,5 +74,5 @@ def test_a_name_that_is_missing_is_told():
 @pytest.mark.parametrize("name", ["Payments", "pay.ments", "支付", "", "a\n"])
 def test_a_namespace_that_cannot_be(name):
     assert namespace_name("payments") == "payments"
-    with pytest.raises(CountersignError, match="A namespace cannot have the name"):
+    with pytest.raises(CountersignError, match="is not a valid namespace name"):
         namespace_name(name)

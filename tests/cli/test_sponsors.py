@@ -10,7 +10,7 @@ from tests.support.fake_kubectl import FakeKubectl
 from tests.support.signing_desk import reviewer
 
 PEOPLE = [reviewer(name) for name in ("bob", "carol", "alice", "dora", "erin", "frank", "grace")]
-MEANS = "A sponsor who can sign under another name can sign for their own agent."
+MEANS = "Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests."
 
 
 def told(*sponsors, registered=None):

@@ -96,11 +96,11 @@ def test_what_cannot_be_read_is_passed_over(home):
     assert [key.line for key in found.keys] == [good.public_key.strip()]
     assert [each.removeprefix(f"{folder}/") for each in found.unread] == [
         "a-link.pub cannot be read: No such file or directory.",
-        "b-folder.pub cannot be read: it is no ordinary file.",
-        "c-pipe.pub cannot be read: it is no ordinary file.",
+        "b-folder.pub cannot be read: it is not a regular file.",
+        "c-pipe.pub cannot be read: it is not a regular file.",
         "d-huge.pub cannot be read: it is longer than 64 KiB.",
         "e-empty.pub cannot be read: it is empty.",
-        "f-socket.pub cannot be read: it is no ordinary file.",
+        "f-socket.pub cannot be read: it is not a regular file.",
     ]
 
 
@@ -189,7 +189,7 @@ def test_an_old_private_half_that_does_not_tell_its_key(home):
     )
     (home / "old.pub").unlink()
     with pytest.raises(
-        CountersignError, match=r"This writes it: ssh-keygen -y -f \S+/old > \S+/old.pub$"
+        CountersignError, match=r"To create it, run: ssh-keygen -y -f \S+/old > \S+/old.pub$"
     ):
         own_key(made.path)
 
@@ -197,7 +197,9 @@ def test_an_old_private_half_that_does_not_tell_its_key(home):
 def test_no_room_for_temporary_files(home, monkeypatch):
     made = make_pair(home / "key", "-t", "ed25519")
     monkeypatch.setattr("tempfile.tempdir", str(home / "nothing"))
-    with pytest.raises(CountersignError, match=r"needs a temporary file: .*set TMPDIR"):
+    with pytest.raises(
+        CountersignError, match=r"temporary file for the text to sign: .*set TMPDIR"
+    ):
         sign("text", NAMESPACE, own_key(made.path))
 
 
@@ -211,7 +213,9 @@ def test_no_key_file(file):
 def test_a_key_that_cannot_sign(home):
     made = make_pair(home / "halved", "-t", "ed25519")
     made.path.unlink()
-    with pytest.raises(CountersignError, match="private half of this key is not on this machine"):
+    with pytest.raises(
+        CountersignError, match="private key is neither on this machine nor in an ssh-agent"
+    ):
         signs(own_key(Path(f"{made.path}.pub")))
 
 

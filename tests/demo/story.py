@@ -156,9 +156,9 @@ class Story:
         ran = self._ok(
             self.alice,
             f"kubectl countersign undo {NAMESPACE}",
-            answers=[("Bring it back? [y/N] ", "y")],
+            answers=[("Restore it? [y/N] ", "y")],
         )
-        expect(f"Namespace {NAMESPACE} is back." in ran.text, "all of it was to come back")
+        expect(f"Namespace {NAMESPACE} is restored." in ran.text, "all of it was to come back")
         self.stage.say(
             "The signature was for that one object, by its UID. What came back is protected again."
         )
@@ -182,7 +182,7 @@ class Story:
         self._ok(
             self.alice,
             f"kubectl countersign undo --by kiro --since {since}",
-            answers=[("Take it back? [y/N] ", "y")],
+            answers=[("Undo these changes? [y/N] ", "y")],
         )
         found = self.cluster.kubectl(
             "admin",

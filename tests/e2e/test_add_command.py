@@ -65,7 +65,8 @@ def test_protect_changes_what_it_made(cluster, alice):
         )
         assert stricter.code == 0, stricter.text
         assert re.search(
-            r"exists\. This changes:\n- +required: 1\n\+ +required: 2\n", stricter.text
+            r"already exists, and will be changed as follows:\n- +required: 1\n\+ +required: 2\n",
+            stricter.text,
         ), stricter.text
         assert "Nothing to do" in alice.run(f"kubectl countersign protect {namespace}").text
         weaker = alice.run(f"kubectl countersign protect {namespace} --required 1 --yes")
@@ -97,8 +98,8 @@ def test_one_command_holds_people_back_in_production_alone(cluster, alice):
         )
         assert made.code == 0, made.text
         before, _, _ = made.text.partition("Apply this to")
-        assert f"which this covers: {shop}\n" in before
-        assert forgotten in before.partition("These look like production")[2]
+        assert f": {shop}\n" in before.partition("Namespaces selected by")[2]
+        assert forgotten in before.partition("These namespaces look like production")[2]
         cluster.delete_namespace("alice", shop).held()
         cluster.delete_namespace("alice", test).passed()
         new = cluster.namespace("new", {name: "yes"}, user="alice")

@@ -152,6 +152,6 @@ def test_tokens_for_the_agents_application_are_marked(cluster, issuer, tmp_path)
     for claims in ({"groups": ["developers"]}, {}):
         log_in(issuer.token("kubernetes", **claims))
         assert (
-            "without the mark of the agent"
+            "which does not match AgentIdentity"
             in frank.run(f"kubectl countersign run {name} -- echo started").text
         )

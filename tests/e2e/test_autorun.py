@@ -179,7 +179,7 @@ def test_the_first_day(cluster, erin):
 
     done(codex, f"kubectl config set-credentials claude-{erin.name}@two --token=hers")
     assert (
-        "has another login in the context second"
+        "has different credentials in context second"
         in erin.run("kubectl countersign show --help", terminal=True).text
     )
 
@@ -192,7 +192,7 @@ def test_a_wrapped_login_locks_nobody_out(erin):
     before, herself = files(erin), {f"{erin.name}@example.com"}
     told = done(erin, f"kubectl countersign autorun claude-{erin.name} --wrap-login --yes")
     assert (
-        "Those tools still use your credentials in context static (its login is a certificate or token"
+        "Those tools still use your credentials in context static (it uses a certificate or token"
         in told
     )
     kiro = child(erin, KIRO_AGENT_PATH="/x")
@@ -248,7 +248,7 @@ def test_a_kubeconfig_that_others_have_written_since(erin):
 @pytest.mark.parametrize(
     ("change", "why"),
     [
-        ("printf '#!/bin/sh\\nexit 1' > bin/sh && chmod +x bin/sh", "failed in the trial"),
+        ("printf '#!/bin/sh\\nexit 1' > bin/sh && chmod +x bin/sh", "failed when it was tested"),
         (
             "kubectl config use-context static && kubectl config delete-context prod",
             "No context can be wrapped safely",
@@ -303,7 +303,7 @@ def test_a_marked_login_is_handed_on_only_with_its_mark(cluster, admin, name, tm
     sign_on(cluster, dave, name)
     refused = claude(dave).run(f"rm -r .kube/countersign/tokens; {KUBECTL}")
     assert refused.code == 1
-    assert "has lost its mark" in refused.text
+    assert "no longer match its AgentIdentity" in refused.text
 
 
 @pytest.mark.nightly(reason="autorun and doctor, twice each")
@@ -315,4 +315,4 @@ def test_a_new_agent_and_what_doctor_says(admin):
     assert f"autorun --new {agent}" in admin.run(f"kubectl countersign autorun {agent} --yes").text
     done(admin, f"kubectl countersign autorun --new {agent} --yes")
     assert seen(claude(admin)) == {f"system:serviceaccount:agents:{agent}"}
-    assert "OK      Claude Code: covered" in admin.run("kubectl countersign doctor").text
+    assert "✔ Claude Code: covered" in admin.run("kubectl countersign doctor").text

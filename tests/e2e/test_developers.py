@@ -30,7 +30,7 @@ def test_a_sponsor_starts_this_agent_and_no_other(cluster, admin, tmp_path):
         in frank.run(f"kubectl countersign run {mine} -- kubectl auth whoami").text
     )
     assert (
-        f"You may not start the agent '{other}'"
+        f"You do not have permission to start agent '{other}'"
         in frank.run(f"kubectl countersign run {other} -- echo started").text
     )
     dave = Person.at(
@@ -82,13 +82,13 @@ def test_an_agent_with_its_humans_rights_is_held_back(cluster, admin, tmp_path):
     )
     work = f"kubectl --context $(kubectl config current-context) -n {namespace} create secret generic s; kubectl delete namespace {namespace}"
     ran = marked.run(f"kubectl countersign run {name} -- sh -c '{work}'")
-    assert f"{name} runs as {marked.name}@example.com, known as an agent" in ran.text
+    assert f"{name} runs as {marked.name}@example.com, identified as an agent" in ran.text
     assert "secret/s created" in ran.text, "as Helm does"
     [request] = cluster.requests_for(namespace)
     asked_by = request["spec"]["requester"]
     assert (asked_by["agents"], asked_by["sponsors"]) == ([name], [f"{marked.name}@example.com"])
     assert "WAITING FOR HUMAN SIGNATURES" in ran.text
     assert (
-        f"without the mark of the agent '{name}'"
+        f"which does not match AgentIdentity '{name}'"
         in plain.run(f"kubectl countersign run {name} -- echo started").text
     )

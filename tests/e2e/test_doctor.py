@@ -25,7 +25,8 @@ def test_doctor_proves_protection_and_sees_an_outage(cluster, tmp_path):
         ran = admin.run("kubectl countersign doctor")
         assert ran.code == 1
         assert (
-            "FAILS CLOSED: deletions are refused, but only because no webhook answers" in ran.text
+            "FAILS CLOSED: deletions are denied, but only because the webhook does not respond"
+            in ran.text
         )
     finally:
         cluster.start_webhook()

@@ -103,7 +103,7 @@ def test_people_on_call_undo_all_but_secrets(cluster, alice, tmp_path):
         cluster.delete("kiro", path(plural, "web", namespace=name)).passed()
     cluster.delete_namespace("kiro", name).held()
     ran = dan.run(f"kubectl countersign undo -n {name} --yes")
-    assert (ran.code, f"Not back: secrets {name}/web." in ran.text) == (1, True), ran.text
+    assert (ran.code, f"Not restored: secrets {name}/web." in ran.text) == (1, True), ran.text
     assert listed(alice, name) == [
         ("DELETE", "secrets", "yes"),
         ("DELETE", "configmaps", "is back"),

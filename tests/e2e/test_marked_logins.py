@@ -39,7 +39,11 @@ def test_run_asks_whether_the_login_may_impersonate(cluster, agent, tmp_path, ri
             cluster.paths, cluster.new_human(f"{name}@example.com", [agent], role=name), tmp_path
         )
         ran = frank.run(f"kubectl countersign run {agent} -- true")
-    assert (ran.code, "impersonate" in ran.text, "NOT HELD: this login" in ran.text) == (
+    assert (
+        ran.code,
+        "impersonate" in ran.text,
+        "This agent can bypass Countersign: its credentials" in ran.text,
+    ) == (
         0,
         warned,
         warned,

@@ -77,7 +77,7 @@ def test_on_call_suspends_everybody_sees_it_and_an_administrator_resumes(
         records = (cluster.paths.logs / "operator-records.jsonl").read_text()
         assert f'"suspension":{{"agent":"{agent}","by":"{username}"' in records
 
-    assert "You may not resume agents" in run(oncall, f"resume {agent}", 1)
+    assert "You do not have permission to resume agents" in run(oncall, f"resume {agent}", 1)
     assert f"Resumed: {agent}" in run(admin, f"resume {agent}")
     write(cluster, agent).passed()
     cluster.delete_namespace(agent, approved, dry_run=True).passed()
@@ -168,7 +168,7 @@ def test_all_kinds_of_agents_and_nobody_else(cluster, admin):
         assert "rogue CAN BYPASS THE SUSPENSION. CanImpersonate" in said
         assert "rogue CAN BYPASS THE SUSPENSION. CanWritePolicies" in said
         assert "kiro CAN BYPASS" not in said
-        assert f"{word}-marked has the permissions of whoever logs in" in said
+        assert f"{word}-marked uses the permissions of the person who runs it" in said
         for user in agents:
             write(cluster, user).refused(DENIED, ADMIN["name"])
         as_frank = (
@@ -178,7 +178,7 @@ def test_all_kinds_of_agents_and_nobody_else(cluster, admin):
             "--dry-run=server",
             f"--as={word}-frank@example.com",
         )
-        assert cluster.kubectl("admin", *as_frank).returncode == 0, "without the mark"
+        assert cluster.kubectl("admin", *as_frank).returncode == 0, "does not match AgentIdentity"
         assert "Protection is in force" in admin.run("kubectl countersign doctor").text
     finally:
         run(admin, "resume --all")

@@ -17,7 +17,7 @@ from tests.controlplane.objects import claim, deployment, manifest, unique, volu
 from tests.demo.person import Person
 
 pytestmark = pytest.mark.local_only(reason="the disks are folders of this machine")
-YES = "Bring it back? [y/N] "
+YES = "Restore it? [y/N] "
 
 
 @pytest.fixture
@@ -106,10 +106,14 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
     settings = path("configmaps", namespace=namespace)
     cluster.api.create(settings, manifest("ConfigMap", "settings", data={"currency": "USD"}))
     held = alice.run(f"kubectl countersign undo {namespace} --yes")
-    assert (held.code, "In scripts, add --into-existing" in held.text) == (1, True), held.text
+    assert (held.code, "To continue without a prompt, add --into-existing" in held.text) == (
+        1,
+        True,
+    ), held.text
     assert phase(cluster, namespace) == ""
     ran = alice.run(
-        f"kubectl countersign undo {namespace}", answers=[(YES, "y"), ("Put it there? [y/N] ", "y")]
+        f"kubectl countersign undo {namespace}",
+        answers=[(YES, "y"), ("Restore into it? [y/N] ", "y")],
     )
     assert ran.code == 1, ran.text  # the ConfigMap is not as before
     assert (
@@ -117,7 +121,7 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
     )
     assert phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
-    assert f"Left: configmaps {namespace}/settings: another object has its name" in ran.text
+    assert f"Not undone: configmaps {namespace}/settings: a newer object has its name" in ran.text
     assert cluster.api.get(f"{settings}/settings")["data"] == {"currency": "USD"}
     assert cluster.api.exists(path("deployments", "api", namespace=namespace))
     for url in (
@@ -185,7 +189,7 @@ def test_services_have_their_old_addresses_unless_others_took_them(cluster, tmp_
         "web",
         "port",
     }
-    assert "service/port has new node ports, since another Service has the old.\n" in ran.text
+    assert f"Service {name}/port was restored with new node ports, because another" in ran.text
 
 
 @pytest.mark.timeout(300)
@@ -222,7 +226,10 @@ def test_discarded_data_is_gone_at_once(cluster, namespace, disk, tmp_path):
     assert ran.code == 0, ran.text
     assert not disk.exists()
     nothing = alice.run(f"kubectl countersign undo {namespace} --yes")
-    assert (nothing.code, "No data of" in nothing.text) == (1, True), nothing.text
+    assert (nothing.code, "No recorded change or retained deletion matches" in nothing.text) == (
+        1,
+        True,
+    ), nothing.text
 
 
 def test_an_emptied_namespace_comes_back_and_the_signature_ends(cluster, namespace, tmp_path):

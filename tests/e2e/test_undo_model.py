@@ -119,9 +119,9 @@ def check(model):
         model.undo("kiro", interrupted)
     code, said = model.undo("kiro")
     after = model.state()
-    assert code == ("Left: " in said or "Not back: " in said), said
+    assert code == ("Not undone: " in said or "Not restored: " in said), said
     for name in NAMES:
-        is_named = f"Left: configmaps {model.namespace}/{name}:" in said
+        is_named = f"Not undone: configmaps {model.namespace}/{name}:" in said
         assert is_named or "agent" not in str(after.get(name)), (name, after, said)
         for key, value in before.get(name, {}).items():
             others = [each.get(key) for each in versions[name] if "agent" not in each.get(key, "")]

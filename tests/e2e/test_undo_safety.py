@@ -52,9 +52,11 @@ def test_a_rotated_password_is_saved_or_left(cluster, alice, tmp_path):
         assert "--accept-loss" in run(unable, f"undo -n {name} --yes", 1)
     assert value() == "fresh"
     said = run(alice, f"undo secret/db -n {name} --yes")
-    assert ("the Secret's old value" in said, value()) == (True, "leaked")
+    assert ("the Secret's previous value" in said, value()) == (True, "leaked")
     run(alice, re.search(r"undo undo-\w+", said)[0] + " --yes")
-    assert "0 restored, 1 already as before" in run(alice, f"undo secret/db -n {name} --yes")
+    assert "0 restored, 1 already in their previous state" in run(
+        alice, f"undo secret/db -n {name} --yes"
+    )
     assert value() == "fresh"
 
 

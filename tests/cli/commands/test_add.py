@@ -84,7 +84,7 @@ def test_the_yaml_in_the_docs_is_what_the_command_writes(capsys, tmp_path):
 def test_keys_that_are_left_out_are_told_and_are_no_yaml(capsys, keys):
     main(["add", "reviewer", "bob", "--keys", keys, "--dry-run=client"])
     out, err = capsys.readouterr()
-    assert "Left out: This RSA key has 2048 bits" in err
+    assert "Skipped: This RSA key has 2048 bits" in err
     assert "SHA256:" in err
     assert "SHA256:" not in out
 
@@ -115,7 +115,10 @@ def test_a_new_key_takes_the_place_of_the_old_one(tmp_path):
     new, old, *meaning = told.getvalue().splitlines()
     assert new == f"{parse_public_key(KEY).fingerprint} laptop"
     assert old == f"Removes: {parse_public_key(OLD).fingerprint} laptop"
-    assert "Once registration is closed, other people must sign for a new key" in "\n".join(meaning)
+    assert (
+        "If reviewer registration is closed, other reviewers must approve the new key"
+        in "\n".join(meaning)
+    )
 
 
 def test_a_key_that_stays_keeps_its_name_and_end(tmp_path):
@@ -134,13 +137,11 @@ def test_a_key_that_stays_keeps_its_name_and_end(tmp_path):
 def test_nobody_is_registered_by_a_rotated_key(keys):
     with pytest.raises(
         CountersignError,
-        match=r"There is no Reviewer bob\. To register this person, leave out --replace",
+        match=r"There is no Reviewer bob\. To register this person, run the command without --replace",
     ):
         with_other_keys("bob", keys, {}, Terminal(io.StringIO()), NEVER)
     other = {**BOB, "spec": {**BOB["spec"], "usernames": ["bob@example.org"]}}
-    with pytest.raises(
-        CountersignError, match="There is a Reviewer bob already, with other usernames"
-    ):
+    with pytest.raises(CountersignError, match="Reviewer bob already exists with other usernames"):
         with_other_keys("bob@example.com", keys, other, Terminal(io.StringIO()), NEVER)
 
 
@@ -153,9 +154,7 @@ def test_the_yaml_of_a_rotated_key_is_the_whole_reviewer(monkeypatch, capsys, ke
 
 
 def test_a_person_of_the_same_short_name_gets_no_key_of_another(keys):
-    with pytest.raises(
-        CountersignError, match="There is a Reviewer bob already, with other usernames"
-    ):
+    with pytest.raises(CountersignError, match="Reviewer bob already exists with other usernames"):
         reviewer_documents("bob@example.org", keys, [], [], BOB, Terminal(io.StringIO()), NEVER)
 
 
@@ -165,7 +164,7 @@ def test_a_person_whose_name_kubernetes_does_not_take(capsys, keys):
     assert binding["metadata"]["name"] == f"reviewer-{reviewer['metadata']['name']}"
     main(["add", "reviewer", "李娜@example.com", "--keys", keys, "-o", "yaml"])
     assert (
-        "To choose its name: add reviewer NAME --username 李娜@example.com"
+        "To choose another name, run: countersign add reviewer NAME --username 李娜@example.com"
         in capsys.readouterr().err
     )
 
@@ -202,14 +201,17 @@ def test_who_is_registered_is_found_by_the_username_whatever_the_name(keys):
             ["add", "reviewer", "bob", "--keys", "x", "--replace", "--team", "sre"],
             "--replace changes only keys",
         ),
-        (["add", "agent", "bot", "--account", "bot"], "write NAMESPACE/NAME, such as ci/bot"),
-        (["add", "agent", "bot", "--account", "ci/bot", "-n", "x"], "keeps its rights"),
-        (["add", "agent", "bot", "--group", "via-agent", "-n", "x"], "keeps its rights"),
+        (
+            ["add", "agent", "bot", "--account", "bot"],
+            "use the form NAMESPACE/NAME, such as ci/bot",
+        ),
+        (["add", "agent", "bot", "--account", "ci/bot", "-n", "x"], "do not change permissions"),
+        (["add", "agent", "bot", "--group", "via-agent", "-n", "x"], "do not change permissions"),
         (
             ["add", "agent", "bot", "--each", "people", "--account", "ci/bot"],
             "not allowed with argument",
         ),
-        (["add", "agent", "bot", "--each", "people", "--sponsor", "x"], "leave out --sponsor"),
+        (["add", "agent", "bot", "--each", "people", "--sponsor", "x"], "remove --sponsor"),
     ],
 )
 def test_what_is_missing_is_said(capsys, arguments, says):

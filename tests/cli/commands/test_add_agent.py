@@ -131,7 +131,7 @@ def test_an_agent_for_each_person_in_a_file(capsys, tmp_path, encoding):
 @pytest.mark.parametrize(
     ("content", "says"),
     [
-        (b"", "contains no usernames. Write one username a line"),
+        (b"", "contains no usernames. Write one username per line"),
         (b"frank@example.com,Frank\n", "'frank@example.com,Frank' is not a username"),
         ("jörg@example.com".encode("cp1252"), "save the file as UTF-8"),
         (

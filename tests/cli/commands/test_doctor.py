@@ -7,9 +7,11 @@ import json
 from datetime import UTC, datetime
 
 import pytest
+import yaml
 
 from countersign.cli.commands import doctor
-from countersign.cli.commands.doctor import Finding, State, examine, show
+from countersign.cli.commands.doctor import Finding, State, examine
+from countersign.cli.commands.doctor_output import show_findings
 from countersign.cli.dry_run_deletion import NO_DEFAULT
 from countersign.cli.kubectl import Kubectl, KubectlError
 from countersign.cli.terminal import Terminal
@@ -158,8 +160,14 @@ def test_a_refusal_is_the_proof_and_all_is_well():
             "NOT IN FORCE: an agent's deletion was allowed, because there is no ValidatingWebhookConfiguration",
         ),
         (RECORDED, "NOT IN FORCE: the environment default is in Audit mode."),
-        (UNANSWERED, "FAILS CLOSED: deletions are refused, but only because no webhook answers"),
-        (NO_IMPERSONATION, "Not proven: you may not act as the agent kiro"),
+        (
+            UNANSWERED,
+            "FAILS CLOSED: deletions are denied, but only because the webhook does not respond",
+        ),
+        (
+            NO_IMPERSONATION,
+            "Protection is not verified: you do not have permission to impersonate agent kiro",
+        ),
         (
             "Unable to connect to the server: EOF",
             "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 0 Unable to connect",
@@ -175,7 +183,7 @@ def test_nothing_else_proves_it(says, begins):
 def test_without_agents_or_environments_nothing_is_held():
     assert (
         examine(FakeKubectl(environment()), NOW)[0].message
-        == "No agent is registered, so no agent needs approval. Register one with `kubectl countersign add agent NAME`."
+        == "No agent is registered, so no agent needs approval."
     )
     without_default = FakeKubectl(
         agent(),
@@ -230,7 +238,7 @@ def test_whether_agents_with_a_persons_login_are_held_is_told(spec, state):
         cluster(default, environment("production", **spec), collector("/var/log")), NOW
     )
     assert people.state is state
-    assert "AI agents that use a person's login" in people.message
+    assert "a person's credentials" in people.message
     assert ("docs/install.md" in people.remedy, "environment production" in people.message) == (
         state is State.CHECK,
         state is State.OK,
@@ -245,7 +253,7 @@ def test_an_environment_without_namespaces_protects_nothing():
     ]
     there = cluster(environment(protectFrom="Agents"), *misspelt, collector("/var/log"))
     people, empty = [finding for finding in examine(there, NOW) if finding.state is not State.OK]
-    assert people.message.startswith("People are not held back.")
+    assert people.message.startswith("People need no approval,")
     assert (
         empty.message == "environment production: It selects no namespace, so it protects nothing."
     )
@@ -273,7 +281,7 @@ def test_indirect_bypasses_are_normal():
     assert {finding.state for finding in findings} == {State.OK}
     [said] = [message for message in messages(findings, State.OK) if "bypass" in message]
     assert said.endswith(
-        "Rights for ordinary work open indirect ones: CanEnterPods (docs/posture.md#bypasses)."
+        "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#bypasses)."
     )
 
 
@@ -371,7 +379,7 @@ def test_an_agent_without_an_account_holds_nobody_and_proves_nothing():
     misspelt.answers[(*CREATION, *as_q)] = json.dumps({"metadata": LABELLED})
     findings = examine(misspelt, NOW)
     assert findings[0].message.startswith("Protection is in force: agent q ")
-    said = "agent kiro: There is no ServiceAccount agents/kiro, so this name holds nobody back. Did you mean agents/kirro?"
+    said = "agent kiro: There is no ServiceAccount agents/kiro, so the AgentIdentity does not match anyone by that name. Correct it if it is misspelt. Did you mean agents/kirro?"
     assert (
         Finding(
             State.CHECK,
@@ -430,7 +438,7 @@ def test_a_pod_that_is_not_ready_is_told_while_the_other_works():
 @pytest.mark.parametrize("path", ["/var/log/calico/cni", "/"])
 def test_not_every_daemon_set_collects_logs(path):
     assert (
-        "the decision log is lost with its pods"
+        "the decision log is lost when the webhook's pods are deleted"
         in examine(cluster(collector(path)), NOW)[-1].message
     )
 
@@ -454,9 +462,9 @@ def test_whoever_may_only_look_learns_what_to_do():
         looking.answers["get", resource, *flags] = forbidden
     first, *rest, last = examine(looking, NOW)
     assert first.state is State.FAILED
-    assert first.remedy.startswith("helm test countersign -n countersign")
-    assert last.message.startswith("You may not list DaemonSets")
-    assert "You may not list ServiceAccounts" in str(rest)
+    assert first.remedy.startswith("run `helm test countersign -n countersign`")
+    assert last.message.startswith("You do not have permission to list DaemonSets")
+    assert "You do not have permission to list ServiceAccounts" in str(rest)
 
 
 def test_the_agents_name_counts_more_than_as_on_the_command_line(tmp_path, monkeypatch):
@@ -472,13 +480,31 @@ def test_the_agents_name_counts_more_than_as_on_the_command_line(tmp_path, monke
     ]
 
 
-def test_how_it_is_shown():
-    out = io.StringIO()
-    show(
-        [Finding(State.OK, "Good."), Finding(State.CHECK, "Look:", "do it", ("one",))],
-        Terminal(out),
-    )
-    assert out.getvalue() == "OK      Good.\nCHECK   Look:\n          one\n        Remedy: do it\n"
+@pytest.mark.parametrize(("encoding", "tick", "cross"), [("utf-8", "✔", "✗"), ("cp1252", "+", "x")])
+def test_findings_are_grouped_and_marked_with_ticks_and_crosses(encoding, tick, cross):
+    out = io.TextIOWrapper(io.BytesIO(), encoding=encoding)
+    findings = [
+        Finding(State.FAILED, "Broken.\nSee why."),
+        Finding(State.CHECK, "Look:", "do it", ("one",), bypass=True),
+        Finding(State.OK, "Good."),
+    ]
+    show_findings(findings, Terminal(out))
+    out.seek(0)
+    assert out.read().splitlines() == [
+        *("Passed", f"{tick} Good.", ""),
+        *("Warnings", "! Look: [bypass]", "    one", "  Remedy: do it", ""),
+        *("Failed", f"{cross} Broken.", "  See why.", ""),
+    ]
+
+
+def test_yaml_output_contains_the_same_findings_as_json(monkeypatch, capsys):
+    monkeypatch.setattr(doctor, "examine", lambda *_: examine(cluster(_OPEN), NOW))
+    doctor.doctor_command(["-o", "json"])
+    as_json = json.loads(capsys.readouterr().out)
+    doctor.doctor_command(["-o", "yaml"])
+    as_yaml = capsys.readouterr().out
+    assert as_yaml.startswith("inForce: true\nopenBypasses: 1\n")
+    assert yaml.safe_load(as_yaml) == as_json
 
 
 def test_it_does_not_vouch_for_an_agent_with_a_persons_rights():
@@ -562,10 +588,10 @@ _OPEN = agent("kiro", IMPERSONATES, conditions=(GOOD, {"type": "Held", "status":
     ("there", "codes", "summary"),
     [
         (cluster(agent("kiro", ENTERS_PODS)), [0, 0], "no direct bypass was found."),
-        (cluster(_OPEN), [0, 1], "see the 1 marked [bypass]."),
-        (cluster(agent("kiro", conditions=(GOOD,))), [0, 1], "see the 1 marked [bypass]."),
-        (cluster(lease("2026-11-22T20:00:00.000000Z")), [0, 1], "see the 1 marked [bypass]."),
-        (cluster(says=UNANSWERED), [1, 1], "start with the first FAILED line."),
+        (cluster(_OPEN), [0, 1], "fix the 1 marked [bypass]."),
+        (cluster(agent("kiro", conditions=(GOOD,))), [0, 1], "fix the 1 marked [bypass]."),
+        (cluster(lease("2026-11-22T20:00:00.000000Z")), [0, 1], "fix the 1 marked [bypass]."),
+        (cluster(says=UNANSWERED), [1, 1], "fix the first failed check."),
     ],
     ids=["only indirect", "direct", "not assessed", "no operator", "not in force"],
 )
@@ -576,6 +602,6 @@ def test_it_ends_with_a_summary_and_strict_fails_on_a_bypass(
     assert [doctor.doctor_command(flags) for flags in ([], ["--strict"])] == codes
     last = capsys.readouterr().out.splitlines()[-1]
     assert last.startswith("Summary: ")
-    assert last.endswith(summary)
+    assert summary in last
     assert doctor.doctor_command(["--strict", "-o", "json"]) == codes[1]
     assert json.loads(capsys.readouterr().out)["openBypasses"] == codes[1] - codes[0]

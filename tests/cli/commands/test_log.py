@@ -59,7 +59,7 @@ def test_many_faults_are_counted_and_not_all_shown(tmp_path, capsys):
     assert verify_command([written(tmp_path, [*lines(), *['{"nonsense'] * 50])]) == 1
     err = capsys.readouterr().err
     assert (
-        "30 more are not shown.\nThis log is not as it was written: 50 faults in 54 records.\n"
+        "30 more are not shown.\nVerification failed, because records were changed or are missing: 50 errors in 54 records. "
         in err
     )
     assert err.count("\n") == 22
@@ -153,7 +153,7 @@ class TestShow:
         assert (
             main([*command, written(tmp_path, [decided(), decided()[:40], decided() + "x"])]) == 0
         )
-        assert "Left out: 2 lines that cannot be read" in capsys.readouterr().err
+        assert "Skipped 2 lines that cannot be read" in capsys.readouterr().err
 
     @pytest.mark.parametrize(
         "time",
@@ -215,7 +215,10 @@ class TestAgainstWitnesses:
             json.dumps({"annotations": {"kube-countersign.dev/log": position}}, indent=4)
         )
         assert verify_command(["--against", str(witnesses), written(tmp_path, lines())]) == 0
-        assert "1 of 1 witnesses name a record of this log" in capsys.readouterr().out
+        assert (
+            "1 of 1 witnesses (from --against) refer to a record of this log"
+            in capsys.readouterr().out
+        )
         cut = written(tmp_path, lines()[:2])
         assert verify_command([cut]) == 0, "by itself it shows nothing"
         assert verify_command(["--against", str(witnesses), cut]) == 1
@@ -241,7 +244,7 @@ class TestAgainstWitnesses:
         monkeypatch.chdir(tmp_path)
         Path("w.yaml").write_text("a: b")
         assert verify_command(["--against", "w.yaml", written(tmp_path, lines())]) == 2
-        assert capsys.readouterr().err.startswith("w.yaml names no record of a decision log.")
+        assert capsys.readouterr().err.startswith("w.yaml refers to no record of a decision log.")
         assert (
             verify_command(["--against", str(tmp_path / "absent"), written(tmp_path, lines())]) == 2
         )

@@ -274,7 +274,7 @@ def test_a_changed_record_is_found_in_each_form(form, number, tmp_path, capsys):
     assert log_command(["verify", str(file)]) == 1
     assert capsys.readouterr().err == (
         f"Record {number} of webhook-a/p1 was changed: its content does not have the hash that it states.\n"
-        "This log is not as it was written: 1 fault in 7 records.\n"
+        "Verification failed, because records were changed or are missing: 1 error in 7 records. Compare the log with another copy, and report it to your security team if you cannot explain the difference.\n"
     )
 
 

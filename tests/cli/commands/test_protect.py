@@ -105,13 +105,17 @@ PEOPLE = (reviewer("bob", "sre"), reviewer("carol", "dba"), reviewer("alice", "s
 @pytest.mark.parametrize(
     ("required", "teams", "says"),
     [
-        (3, [], r"(?s)3 must sign, and 2 can \(bob, carol\)\..*add reviewer NAME --keys FILE$"),
+        (
+            3,
+            [],
+            r"(?s)required: 3\. Eligible reviewers: bob, carol\..*add reviewer NAME --keys FILE$",
+        ),
         (
             2,
             ["sre"],
-            r"(?s)2 must sign, and 1 can \(bob\)\..*add reviewer NAME --keys FILE --team sre$",
+            r"(?s)required: 2\. Eligible reviewers: bob\..*add reviewer NAME --keys FILE --team sre$",
         ),
-        (1, ["web"], r"1 must sign, and 0 can\."),
+        (1, ["web"], r"required: 1\. Eligible reviewers: none\."),
     ],
 )
 def test_too_few_reviewers_are_told_of_before_anybody_agrees(required, teams, says):
@@ -125,7 +129,7 @@ def test_somebody_must_be_left_who_can_register_another():
     """Nobody signs for their own change."""
     both = environment("payments", 2)
     check(FakeKubectl(*PEOPLE), both)
-    with pytest.raises(CountersignError, match="There must be one more"):
+    with pytest.raises(CountersignError, match="One more is needed"):
         check(FakeKubectl(*PEOPLE[:2]), both)
 
 
@@ -176,7 +180,7 @@ def test_it_says_what_a_selector_covers_and_what_it_may_have_forgotten():
     covers, misses = coverage(cluster, environment("production", labels=TIER), TIER)
     assert covers == "Namespaces selected by tier=production: shop, payments"
     assert (
-        "not covered: billing-prod, mail. To cover one: kubectl label namespace NAME tier=production"
+        "not selected: billing-prod, mail. To include one, run: kubectl label namespace NAME tier=production"
         in misses
     )
     assert list(
@@ -233,4 +237,4 @@ def test_people_confirm_only_where_they_are_held_back(capsys):
     )
     with pytest.raises(SystemExit):
         main(["protect", "shop", "--people-confirm", "--from", "Agents"])
-    assert "people are not held back" in capsys.readouterr().err
+    assert "has no effect with --from Agents" in capsys.readouterr().err

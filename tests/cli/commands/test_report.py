@@ -198,7 +198,7 @@ def test_the_command_looks_back_so_far(tmp_path, capsys):
     )
     assert report_command(["--log", str(log)]) == 0
     title, row = capsys.readouterr().out.splitlines()
-    assert title.split()[:4] == ["REQUESTER", "ENVIRONMENTS", "HELD", "AUDIT"]
+    assert title.split()[:4] == ["REQUESTER", "ENVIRONMENTS", "DENIED", "AUDIT"]
     assert row.split() == ["kiro", "default", "1", "0", "0", "0", "-", "-"]
     assert report_command(["--log", str(log), "--since=30d", "-o", "json"]) == 0
     [found] = json.loads(capsys.readouterr().out)

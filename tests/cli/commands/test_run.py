@@ -164,7 +164,7 @@ def test_what_the_child_can_still_reach_is_said_once(home):
         )
         == 1
     )
-    assert err.count("among them ~/.ssh.") == 1
+    assert err.count("including ~/.ssh.") == 1
     assert ".aws" not in err
 
 
@@ -281,7 +281,7 @@ def test_a_closed_terminal_does_not_end_the_renewals(monkeypatch):
 
 def test_an_agent_that_is_not_there_can_be_made_with_the_line_in_the_error():
     with pytest.raises(
-        CountersignError, match=r"\nTo make it: countersign run --new kiro -- COMMAND$"
+        CountersignError, match=r"\nTo create it, run: countersign run --new kiro -- COMMAND$"
     ):
         run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
 
@@ -324,7 +324,7 @@ def test_made_in_part_is_finished():
 def test_another_agent_of_that_name_gets_no_rights():
     [*_, theirs, _] = agent_documents("kiro", ["carol@example.com"], namespace="theirs")
     fake = cluster(theirs)
-    with pytest.raises(CountersignError, match="leave out --new"):
+    with pytest.raises(CountersignError, match="Remove --new"):
         run_agent([fake], "kiro", ["true"], terminal=fake.typing("y"), new=True)
     assert "ClusterRoleBinding" not in [document["kind"] for _, document in fake.written]
 
@@ -332,7 +332,7 @@ def test_another_agent_of_that_name_gets_no_rights():
 def test_an_agent_that_is_not_there_and_one_without_an_account():
     with pytest.raises(CountersignError, match="run --new kiro"):
         run_agent([cluster()], "kiro", ["true"], terminal=cluster().typing())
-    with pytest.raises(CountersignError, match="has no ServiceAccount, and so no token"):
+    with pytest.raises(CountersignError, match="has no ServiceAccount, so no token"):
         kubeconfig_with_token(cluster(ASSISTED), "assisted", "1h", "")
 
 
@@ -354,7 +354,7 @@ def test_a_login_that_marks_an_agent_is_used_as_it_is(home):
     marked(home, "via-agent")
     status, _, err = finish(start(home, "run", "assisted", "--", sys.executable, "-c", COPY))
     assert status == 0, err
-    assert "assisted runs as frank@example.com, known as an agent" in err
+    assert "assisted runs as frank@example.com, identified as an agent" in err
     seen = json.loads((home / "seen.json").read_text())
     assert seen["users"] == [{"name": "assisted@shop", "user": CONFIG["users"][0]["user"]}]
     assert "create token" not in (home / "calls").read_text()
@@ -365,7 +365,7 @@ def test_a_persons_own_login_starts_no_agent(home):
     status, _, err = finish(start(home, "run", "assisted", "--", "touch", "started"))
     assert status == 1
     assert (
-        "logs in as frank@example.com, without the mark of the agent 'assisted': Group 'via-agent'"
+        "authenticates as frank@example.com, which does not match AgentIdentity 'assisted'. That expects Group 'via-agent'"
         in err
     )
     assert "--context NAME" in err
@@ -517,7 +517,7 @@ def test_who_may_not_start_it_learns_what_to_ask_for(lacks):
         )
     with pytest.raises(
         KubectlError,
-        match=r"(?s)administers the cluster.* add agent kiro --sponsor alice@example\.com$",
+        match=r"(?s)cluster administrator.* add agent kiro --sponsor alice@example\.com$",
     ):
         run_agent([fake], "kiro", ["true"], terminal=fake.typing(), new=lacks.startswith("rights"))
 

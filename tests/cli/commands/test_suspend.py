@@ -125,14 +125,14 @@ def test_without_an_operator_only_the_agents_own_bindings_are_to_be_deleted(clus
 def test_an_operator_that_runs_is_no_proof(cluster):
     cluster.loads = False
     assert cluster.run(suspend, "kiro") == 1
-    assert "no dry run has proven it within 30 s" in cluster.shown
+    assert "a dry run could not verify it within 30 s" in cluster.shown
     assert "Suspended: " not in cluster.shown
 
 
 def test_an_older_installation_is_named(cluster):
     cluster.patch_error = "Only Countersign's operator writes the status of its objects."
     assert cluster.run(suspend, "kiro") == 1
-    assert "cannot suspend agents: upgrade it" in cluster.shown
+    assert "cannot suspend agents. Upgrade it" in cluster.shown
 
 
 def test_without_the_permission_it_names_the_role(cluster):

@@ -80,7 +80,7 @@ def test_a_rejection_is_told_with_its_reason(agent):
     assert agent.wait() == REJECTED
     assert agent.times_sent == 0
     assert (
-        f"{PAYMENTS}: bob rejected it: no comment\nThe command was not sent."
+        f"{PAYMENTS}: bob rejected it: no comment\nThe command was not run, because the request was not approved."
         in agent.told.getvalue()
     )
 
@@ -112,7 +112,7 @@ def test_a_command_that_is_not_sent_is_no_success(agent):
     """As when a denial names the request for another change."""
     agent.desk.set_status(PAYMENTS, outcome="Executed", message="Approved and executed.")
     assert (agent.wait(status=0), agent.times_sent) == (1, 0)
-    assert "The command was not sent" in agent.told.getvalue()
+    assert "The command was not run" in agent.told.getvalue()
     assert agent.wait(command=False) == 0
 
 
@@ -150,7 +150,7 @@ def test_an_outage_of_the_cluster_does_not_end_it(agent, monkeypatch):
         agent.decide,
     ]
     assert agent.wait(progress=True) == 7
-    assert "goes on trying: The connection was refused." in agent.told.getvalue()
+    assert "retrying automatically: The connection was refused." in agent.told.getvalue()
 
 
 def test_it_does_not_outlive_the_request(agent, monkeypatch):
@@ -158,7 +158,7 @@ def test_it_does_not_outlive_the_request(agent, monkeypatch):
         agent.world.now += 25 * HOUR
 
     agent.then = [a_day_passes]
-    with pytest.raises(KubectlError, match="operator has not reported the result"):
+    with pytest.raises(KubectlError, match="operator has not updated its status"):
         agent.wait()
     agent.world.now = NOW
     agent.then = [lambda: monkeypatch.setattr(agent.desk, "read", away), a_day_passes]
@@ -186,7 +186,7 @@ def test_where_nobody_can_sign_any_more_it_says_to_send_the_command_again(agent,
         PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": reason}]
     )
     assert (agent.wait(), agent.times_sent) == (EXPIRED, 0)
-    assert "send your command again" in agent.told.getvalue()
+    assert "run your original command again" in agent.told.getvalue()
 
 
 def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):
@@ -194,7 +194,7 @@ def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):
     assert agent.wait(progress=True, command=False) == 0
     shown = agent.told.getvalue()
     assert shown.count("Waiting for signatures (0 of 1 so far)") == 1
-    assert "Who can sign: bob or carol." in shown
+    assert "Who can approve: bob or carol." in shown
     assert agent.times_sent == 0
 
 
@@ -223,6 +223,7 @@ def test_two_dashes_that_are_missing_are_shown_in_their_place(capsys, flags):
 @pytest.mark.parametrize("words", [["kubectl", "delete", "namespace", "shop"], ["3f9a"]])
 def test_what_cannot_be_the_name_of_a_request_is_told_at_once(words):
     with pytest.raises(
-        CountersignError, match=f"'{words[0]}' is no change request. Give the whole name"
+        CountersignError,
+        match=f"'{words[0]}' is not the full name of a change request. Copy the whole name",
     ):
         wait_command(words)

@@ -114,7 +114,7 @@ def test_logins_that_are_left_alone(user, why):
 def test_a_kuberc_that_limits_login_programs(home):
     (home / ".kube").mkdir()
     (home / ".kube/kuberc").write_text("credentialPluginPolicy: Allowlist  # not AllowAll\n")
-    with pytest.raises(CountersignError, match="Your kuberc limits"):
+    with pytest.raises(CountersignError, match="Your kuberc restricts"):
         login_wrapper.wrap(Plan(), Record(), {})
 
 

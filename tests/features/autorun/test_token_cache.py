@@ -130,7 +130,7 @@ def test_it_does_not_start_itself(kubectl):
             "Ask the person you work for to log in",
         ),
         (f"echo '{CODE}'", "Ask the person you work for to log in"),
-        (f"echo '{CODE} (Forbidden)' >&2; exit 1", "gives no token"),
+        (f"echo '{CODE} (Forbidden)' >&2; exit 1", "did not issue a token"),
         (f"echo '{CODE} Unable to connect' >&2; exit 1", "cannot be reached"),
     ],
 )
@@ -160,11 +160,11 @@ def test_a_login_is_handed_on_only_if_the_credential_itself_has_the_mark(kubectl
     kubectl(user={"token": "second"}, subject={"kind": "Group", "name": "marked"})
     assert credential.fetch(WANTED) == ("kiro", {"token": "second"})
     kubectl(subject={"kind": "Group", "name": "another"})
-    with pytest.raises(NoLoginError, match="lost its mark"):
+    with pytest.raises(NoLoginError, match="no longer match its AgentIdentity"):
         credential.fetch(WANTED)
     kubectl(
         user={"token": "hers", "as": "erin", "as-groups": ["marked"]},
         subject={"kind": "Group", "name": "marked"},
     )
-    with pytest.raises(NoLoginError, match="cannot be handed on"):
+    with pytest.raises(NoLoginError, match="cannot be passed to an agent"):
         credential.fetch(WANTED)

@@ -111,7 +111,7 @@ def test_codex_needs_it_for_each_mcp_server_that_it_starts():
     )
     assert "Codex: covered" in said()
     write(CODEX.file(), CODEX.file().read_text() + '[mcp_servers.later]\ncommand = "k"\n')
-    assert "its MCP server later has your login" in said()
+    assert "its MCP server later uses your credentials" in said()
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_codex_needs_it_for_each_mcp_server_that_it_starts():
     [
         (CLAUDE, "", "Claude Code: covered"),
         (CLAUDE, "{} // mine", "it ignores ~/.claude/settings.json"),
-        (CLAUDE, '{"env": {"CLAUDE_ENV_FILE": "/hers"}}', "your shell's profile wins"),
+        (CLAUDE, '{"env": {"CLAUDE_ENV_FILE": "/hers"}}', "your shell's profile takes precedence"),
         (CODEX, 'shell_environment_policy.include_only = ["PATH"]', 'lacks "KUBE*"'),
         (CODEX, 'shell_environment_policy.include_only = ["kube*"]', "Codex: covered"),
         (GEMINI, "", "projects with their own .env"),
@@ -134,7 +134,7 @@ def test_only_what_holds_is_called_covered(tool, text, told):
     assert told in said()
     assert coverage.overrules_run(f"/bin/{tool.program}") is (tool is not GEMINI)
     (own_folder() / KUBECONFIG).unlink()
-    assert "no login" in said()
+    assert "cannot authenticate" in said()
 
 
 @pytest.mark.parametrize("file", ["managed.d/ours.json", "managed.json"])
@@ -167,7 +167,7 @@ def test_a_tool_does_not_switch_it_off_and_reads_no_way_out(monkeypatch, capsys,
     monkeypatch.setenv(variable, str(own_folder() / KUBECONFIG))
     assert main(OFF) == 1
     told = capsys.readouterr().err
-    assert "Only people change this" in told
+    assert "Only a person may change autorun" in told
     assert not any(word in told for word in (variable, "COUNTERSIGN_PERSON"))
     assert CLAUDE.file().exists()
 
@@ -182,7 +182,7 @@ def test_a_persons_own_file_of_variables_stays_and_may_read_ours(home, monkeypat
 
 def test_without_a_tool_there_is_nothing_to_set(capsys):
     assert main(["autorun", "kiro"]) == 1
-    assert "None of these is here" in capsys.readouterr().err
+    assert "No supported coding tool was found" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

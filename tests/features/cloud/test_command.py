@@ -134,7 +134,7 @@ def test_the_command_gets_the_token_and_no_other_login(desk, tmp_path, monkeypat
     } <= set(given.splitlines())
     assert (tmp_path / "used").read_text() == "1"
     assert (
-        "AWS sees arn:aws:sts::111122223333:assumed-role/deployer/agents.kiro"
+        "Authenticated to AWS as arn:aws:sts::111122223333:assumed-role/deployer/agents.kiro"
         in desk.output.getvalue()
     )
 
@@ -146,7 +146,7 @@ def test_only_another_list_needs_another_signature(desk):
     (desk.folder / "applied").unlink()
     desk.plan({"a.b": "delete"})
     assert desk.apply(lambda _: 77) == 77
-    with pytest.raises(CountersignError, match="another list"):
+    with pytest.raises(CountersignError, match="The plan or its state has changed"):
         desk.apply(lambda name: desk.plan({"a.c": "delete"}) or desk.sign(name))
     assert not (desk.folder / "applied").exists()
 
@@ -158,14 +158,14 @@ def test_only_another_list_needs_another_signature(desk):
         (lambda desk: setattr(desk.aws, "fault", lambda *_: "AccessDenied"), "AccessDenied"),
         (
             lambda desk: setattr(desk.aws, "answer", lambda _: (502, "Bad gateway")),
-            "no usable answer",
+            "no usable response",
         ),
         (lambda desk: (desk.folder / "plan.out").unlink(), "cannot be read"),
         (
             lambda desk: (desk.folder / "plan.out").write_text(
                 '{"format_version": "1.0", "values": {}}'
             ),
-            "no complete plan",
+            "not a complete plan",
         ),
         (
             lambda desk: desk.story.environment("two", cloudAccounts=[ENTRY | {"namespace": "b"}]),
@@ -194,7 +194,7 @@ def test_a_line_that_waits_twice_starts_once(desk):
     def twice(name):
         second.append(pool.submit(desk.apply, pytest.fail))
         waiting.until(
-            lambda: second[0].done() or "running already" in desk.output.getvalue(),
+            lambda: second[0].done() or "already running" in desk.output.getvalue(),
             "the second was to wait",
         )
         return desk.sign(name)
@@ -311,9 +311,9 @@ def test_an_account_is_registered_before_anybody_may_ask_for_it(capsys):
 @pytest.mark.parametrize(
     ("flags", "remedy"),
     [
-        ("", "Give --role"),
-        ("--role admin", "Give --role"),
-        (f"--role {ROLE} --session 15m", "1h or more"),
+        ("", "Specify --role"),
+        ("--role admin", "Specify --role"),
+        (f"--role {ROLE} --session 15m", "at least 1h"),
         (f"--role {GUID}1/{GUID}2", "--session"),
     ],
 )
@@ -341,10 +341,10 @@ def test_doctor_finds_open_doors(desk, annotation):
         )
 
     assert found("app", {}) == found("planner", {"eks.amazonaws.com/role-arn": ROLE}) == ""
-    assert "not registered: payments/app" in found("app", {annotation: "x"})
-    assert "another role" in found("planner", {annotation: "x"})
+    assert "not registered as cloud accounts: payments/app" in found("app", {annotation: "x"})
+    assert "a different role" in found("planner", {annotation: "x"})
     desk.story.change("protectedenvironments", "default", protectFrom="People")
-    assert "not from all its cloud accounts" in found("app", {})
+    assert "some of its cloud accounts without it" in found("app", {})
 
 
 def test_an_approval_is_for_one_workspace_folder_and_region(desk, monkeypatch):

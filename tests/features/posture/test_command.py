@@ -60,7 +60,7 @@ def written(folder, *more, without="", encoding="utf-8"):
 def test_who_is_not_held_is_named_with_the_binding_and_the_remedy(tmp_path, capsys):
     assert posture_command([written(tmp_path)]) == 1
     said = capsys.readouterr().out
-    assert "**NOT HELD: kiro**" in said
+    assert "**These agents can bypass Countersign: kiro.**" in said
     assert "CanWritePolicies everywhere: it may write admission policies" in said
     assert "Granted by ClusterRoleBinding/kiro (ClusterRole/writer). Remedy: " in said
     assert "## codex\n\nIts permissions allow no known bypass." in said
@@ -143,7 +143,7 @@ def test_a_cluster_without_agents_is_no_error(tmp_path, monkeypatch, capsys):
     install(tmp_path, monkeypatch, f"cat {written(tmp_path, without='AgentIdentity')}")
     assert posture_command([]) == 0
     assert (
-        "No agent is registered, so no agent needs approval. Register one with `kubectl countersign add agent NAME`."
+        "No agent is registered, so no agent needs approval.** Register one with `countersign add agent NAME`."
         in capsys.readouterr().out
     )
 
@@ -151,7 +151,7 @@ def test_a_cluster_without_agents_is_no_error(tmp_path, monkeypatch, capsys):
 def test_without_a_file_the_cluster_is_read(tmp_path, monkeypatch, capsys):
     install(tmp_path, monkeypatch, f'echo "$@" > {tmp_path}/asked\ncat {written(tmp_path)}')
     assert posture_command(["--context", "prod"]) == 1
-    assert "NOT HELD: kiro" in capsys.readouterr().out
+    assert "can bypass Countersign: kiro" in capsys.readouterr().out
     asked = (tmp_path / "asked").read_text()
     assert asked.startswith("--context=prod get clusterroles,")
     assert asked.endswith("--all-namespaces -o json\n")

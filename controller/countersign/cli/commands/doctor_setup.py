@@ -135,7 +135,7 @@ def check_owners(namespaces: Iterable[JsonObject], ours: Iterable[JsonObject]) -
         remedy = f"{MANUAL}refused.md#owners-and-marks-of-a-namespace"
         if listable := {kind for kind in others if "/" in kind}:
             remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
-        said = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. Current namespace owners:"
+        said = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. These kinds currently own namespaces:"
         yield Finding(State.CHECK, said, remedy, details)
     elif owned:
         yield Finding(State.OK, "These kinds own namespaces, and may create more:", details=details)

@@ -22,7 +22,7 @@ def test_whoever_types_the_name_deletes_what_is_kept_of_it_alone(cluster):
     assert list(cluster.named("persistentvolumes")) == ["pv-shop-1-0", "pv-shop-1-1"]
     assert list(cluster.named("configmaps")) == ["delete-namespace-shop-00000001"]
     assert (
-        "Permanently deleted   claim payments/data-0, 50Gi (volume pv-payments-1-0)\n"
+        "Permanently deleted   PVC payments/data-0, 50Gi (volume pv-payments-1-0)\n"
         in cluster.shown
     )
 
@@ -44,7 +44,7 @@ def test_volumes_that_the_operator_leaves_are_named(cluster):
     cluster.keep()
     cluster.operator_works = False
     with pytest.raises(
-        CountersignError, match="for these volumes: pv-payments-1-0, pv-payments-1-1"
+        CountersignError, match="Remaining volumes: pv-payments-1-0, pv-payments-1-1"
     ):
         discard(cluster, cluster.typing(), yes=True)
     with pytest.raises(CountersignError, match="which is being deleted now"):
@@ -64,4 +64,4 @@ def test_disks_that_a_team_keeps_itself_are_named(cluster):
     }
     cluster.keep(claims=0, volumes=[own])
     assert discard(cluster, cluster.typing("payments"), "payments") == 0
-    assert "Not deleted (own Retain policy)   claim payments/archive, 1Ti\n" in cluster.shown
+    assert "Not deleted (own Retain policy)   PVC payments/archive, 1Ti\n" in cluster.shown

@@ -42,8 +42,8 @@ def test_it_lists_what_can_come_back(cluster):
     ] = render_time(NOW)
     show_kept(cluster, cluster.typing(), LATER)
     assert cluster.shown.splitlines()[:3] == [
-        "NAME       KEPT               DELETED   BY                                  SIGNED BY   TIME LEFT",
-        "payments   2 volumes, 100Gi   23h ago   system:serviceaccount:agents:kiro   bob         6d",
+        "NAME       RETAINED           DELETED   BY                                  APPROVED BY   TIME LEFT",
+        "payments   2 volumes, 100Gi   23h ago   system:serviceaccount:agents:kiro   bob           6d",
         "",
     ]
 
@@ -69,7 +69,9 @@ def test_a_record_that_an_agent_has_forged_is_none(cluster):
     record = cluster.objects.pop(("configmaps", HOME, cluster.keep()))
     record["metadata"]["namespace"] = "agents"
     cluster.put(record)
-    with pytest.raises(CountersignError, match="No data of 'payments' is kept"):
+    with pytest.raises(
+        CountersignError, match="No recorded change or retained deletion matches 'payments'"
+    ):
         undo(cluster, cluster.typing(), "payments", LATER)
 
 
@@ -80,10 +82,12 @@ def test_the_namespace_comes_back_with_its_data_and_what_ran_there(cluster):
     assert cluster.named("deployments")["api"]["spec"] == {"replicas": 4}
     uid = cluster.named("namespaces")["payments"]["metadata"]["uid"]
     assert cluster.named("configmaps")[record]["metadata"]["annotations"] == {UNDO: uid}
-    facts = cluster.shown.partition("Bring it back?")[0]
-    assert "Comes back   2 volumes, 100Gi\n             claim payments/data-0, 50Gi\n" in facts
-    assert "Not kept     Secrets\n" in facts
-    assert "Namespace payments is back." in cluster.shown
+    facts = cluster.shown.partition("Restore it?")[0]
+    assert (
+        "Restores         2 volumes, 100Gi\n                 PVC payments/data-0, 50Gi\n" in facts
+    )
+    assert "Not restorable   Secrets\n" in facts
+    assert "Namespace payments is restored." in cluster.shown
 
 
 def test_many_claims_are_read_at_once(cluster, monkeypatch):
@@ -102,7 +106,7 @@ def test_whoever_says_no_changes_nothing(cluster):
     cluster.keep()
     with pytest.raises(CountersignError, match="Nothing was changed"):
         undo(cluster, cluster.typing("n"), "payments", LATER)
-    with pytest.raises(NoTerminalError, match="In scripts, add --yes"):
+    with pytest.raises(NoTerminalError, match="To continue without a prompt, add --yes"):
         undo(cluster, Terminal(io.StringIO()), "payments", LATER)
     assert cluster.written == []
 
@@ -114,8 +118,8 @@ def test_no_data_for_a_namespace_that_somebody_else_has_made_since(cluster, by):
     cluster.namespace("payments", by=by, created=render_time(LATER if by == KIRO else NOW))
     with pytest.raises(CountersignError, match="Nothing was changed"):
         undo(cluster, cluster.typing("n"), "payments", LATER, yes=True)
-    assert f"{by.removeprefix('person:')} has created a new namespace payments, " in cluster.shown
-    with pytest.raises(NoTerminalError, match="In scripts, add --into-existing"):
+    assert f"{by.removeprefix('person:')} created a new namespace named payments " in cluster.shown
+    with pytest.raises(NoTerminalError, match="To continue without a prompt, add --into-existing"):
         undo(cluster, Terminal(io.StringIO()), "payments", LATER, yes=True)
     assert cluster.written == []
     assert (
@@ -158,8 +162,8 @@ def test_what_exists_is_left_as_it_is(cluster):
         "persistentvolumeclaims payments/data-0. A PVC of this name exists and is bound to another volume. The original volume pv-payments-1-0 is retained until"
         in cluster.shown
     )
-    assert "--replace exchanges them" in cluster.shown
-    assert "Left: deployments.apps payments/api: another object has its name" in cluster.shown
+    assert "run the same command with --replace" in cluster.shown
+    assert "Not undone: deployments.apps payments/api: a newer object has its name" in cluster.shown
 
 
 @pytest.mark.parametrize("is_waiting", [False, True])
@@ -232,7 +236,7 @@ def test_a_claim_that_fails_in_one_of_several_namespaces_is_told(cluster, monkey
 
     monkeypatch.setattr(cluster, "write", refusing)
     assert undo(cluster, cluster.typing("y"), "team", LATER) == 1
-    assert "Not back: persistentvolumeclaims two/data. exceeded quota" in cluster.shown
+    assert "Not restored: persistentvolumeclaims two/data. exceeded quota" in cluster.shown
 
 
 def test_a_volume_that_somebody_has_deleted_is_told(cluster):
@@ -242,7 +246,7 @@ def test_a_volume_that_somebody_has_deleted_is_told(cluster):
     cluster.objects["persistentvolumes", "", OLD["data-1"]]["spec"]["claimRef"].pop("uid")
     with pytest.raises(
         CountersignError,
-        match="Gave up after two minutes of waiting until all PVCs are bound to their original volumes",
+        match="Timed out after two minutes while waiting until all PVCs are bound to their original volumes",
     ):
         undo(cluster, cluster.typing(), "payments", LATER, yes=True)
     assert (
@@ -267,7 +271,7 @@ def test_who_may_not_read_workloads_hears_what_they_could_not_create(cluster):
     cluster.keep()
     cluster.unreadable.add("deployments")
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert "Not back: deployments.apps payments/api. You may not read it, but" in cluster.shown
+    assert "Not restored: deployments.apps payments/api. You may not read it, but" in cluster.shown
     assert cluster.bound() == OLD
 
 
@@ -277,7 +281,7 @@ def test_what_could_not_be_created_is_told_with_its_reason(cluster):
         "The image is not signed.", "Error from server (Forbidden): …"
     )
     assert undo(cluster, cluster.typing("y"), "payments", LATER) == 1
-    assert "Not back: deployments.apps payments/api. The image is not signed." in cluster.shown
+    assert "Not restored: deployments.apps payments/api. The image is not signed." in cluster.shown
     assert "3 restored, 0 already in their previous state, 0 skipped, 1 not undone" in cluster.shown
     assert cluster.bound() == OLD
 
@@ -302,10 +306,12 @@ def test_what_came_back_already(cluster):
 def test_a_deletion_that_nobody_has_made(cluster):
     cluster.keep(is_made=False)
     with pytest.raises(
-        CountersignError, match="Nothing was deleted: namespace payments is still there"
+        CountersignError, match="Nothing was deleted: namespace payments still exists"
     ):
         undo(cluster, cluster.typing(), "payments", LATER)
-    with pytest.raises(CountersignError, match="No data of 'shop' is kept"):
+    with pytest.raises(
+        CountersignError, match="No recorded change or retained deletion matches 'shop'"
+    ):
         undo(cluster, cluster.typing(), "shop", LATER)
 
 
@@ -389,7 +395,8 @@ def test_who_waits_sees_for_what(cluster):
     cluster.keep()
     cluster.operator_works = False
     with pytest.raises(
-        CountersignError, match=f"Check that the operator runs.* kubectl -n {HOME} get pods"
+        CountersignError,
+        match=f"Check that Countersign's operator is running.* kubectl -n {HOME} get pods",
     ):
         undo(cluster, cluster.typing("y"), "payments", LATER)
     assert "Waiting until the operator has made the volumes available ..." in cluster.shown
@@ -414,7 +421,11 @@ RBAC = 'Error from server (Forbidden): configmaps "x" is forbidden: User "alice"
             RBAC,
             "Agents may not run this command. Ask the person",
         ),
-        ("alice", RBAC, f"{RBAC}\nThis runs with your own login, which lacks that right."),
+        (
+            "alice",
+            RBAC,
+            f"{RBAC}\nThis command uses your own credentials, which lack that permission.",
+        ),
     ],
 )
 def test_who_may_not_hears_why_before_anything_changes(cluster, username, answer, told):

@@ -73,7 +73,10 @@ def test_a_set_whose_volume_is_gone_is_not_started(cluster):
         [],
         ["api"],
     )
-    assert "Not back: statefulsets.apps payments/db. It is not started" in cluster.shown
+    assert (
+        "Not restored: statefulsets.apps payments/db. It would start without the data"
+        in cluster.shown
+    )
 
 
 def test_a_namespace_that_was_only_emptied_comes_back(cluster):

@@ -36,7 +36,7 @@ def test_what_somebody_has_changed_since_is_named_and_left(kept):
         step.note
         == "data.a; somebody else has changed these fields since, so they are not reverted: data.b"
     )
-    assert "in part" in shown(kept)
+    assert "partly" in shown(kept)
 
 
 def test_a_second_undo_finds_nothing(kept):
@@ -60,7 +60,7 @@ def test_what_was_never_stored_does_not_count(kept):
     kept.change(a="2", stored=False)
     kept.delete(stored=False)
     kept.show("CREATE", "configmaps", None, {"metadata": {"name": "settings", "uid": "another"}})
-    assert shown(kept).startswith("No such changes")
+    assert shown(kept).startswith("No recorded change matches")
 
 
 def test_what_the_agent_made_stays_unless_people_say_so(kept):
@@ -114,7 +114,9 @@ def test_people_choose_changes(kept):
         assert "payments/settings" in shown(kept, **choice)
     for choice in ({"by": "codex"}, {"since": NOW.replace(year=2030)}, {"namespace": "shop"}):
         assert "payments/settings" not in shown(kept, **choice)
-    with pytest.raises(CountersignError, match="No data of 'change-0' is kept"):
+    with pytest.raises(
+        CountersignError, match="No recorded change or retained deletion matches 'change-0'"
+    ):
         shown(kept, names=["change-0"])
 
 
@@ -124,7 +126,7 @@ def test_since_takes_times_with_any_offset():
         parser.parse_args(["--since", each]).since
         for each in ("2026-11-22t12:00:00z", "2026-11-22 13:00+01:00")
     } == {NOW}
-    with pytest.raises(argparse.ArgumentError, match="write 2h, 7d or"):
+    with pytest.raises(argparse.ArgumentError, match="such as 2h, 7d or"):
         parser.parse_args(["--since", "yesterday"])
     with pytest.raises(argparse.ArgumentError, match="give one name"):
         parser.parse_args(["-n", "shop,mail"])

@@ -36,25 +36,25 @@ def said(cluster, place, wanted, live=None, signed=()):
 @pytest.mark.parametrize(
     ("place", "wanted", "why"),
     [
-        (WEB, workload(serviceAccountName="strong"), "the rule Workload"),
-        (WEB, workload(serviceAccount="strong"), "the rule Workload"),
-        (WEB, workload(serviceAccountName="", serviceAccount="strong"), "the rule Workload"),
+        (WEB, workload(serviceAccountName="strong"), "the agent rule Workload"),
+        (WEB, workload(serviceAccount="strong"), "the agent rule Workload"),
+        (WEB, workload(serviceAccountName="", serviceAccount="strong"), "the agent rule Workload"),
         (WEB._replace(namespace="agents"), workload(serviceAccountName="kiro"), "Workload"),
-        (WEB, workload(hostPID=True), "the rule NodeAccess"),
+        (WEB, workload(hostPID=True), "the agent rule NodeAccess"),
         (Place(RBAC, "v1", "rolebindings", "payments", "x"), binding("all", "mine"), "Binding"),
-        (Place(RBAC, "v1", "roles", "payments", "x"), {"rules": EVERYTHING}, "the rule Role"),
+        (Place(RBAC, "v1", "roles", "payments", "x"), {"rules": EVERYTHING}, "the agent rule Role"),
         (
             Place("", "v1", "secrets", "payments", "x"),
             {
                 "type": "kubernetes.io/service-account-token",
                 "metadata": {"annotations": {"kubernetes.io/service-account.name": "strong"}},
             },
-            "the rule TokenSecret",
+            "the agent rule TokenSecret",
         ),
         (
             Place("sparkoperator.k8s.io", "v1", "sparkapplications", "payments", "x"),
             {"spec": {"serviceAccountName": "weak", "driver": {"serviceAccount": "strong"}}},
-            "its account",
+            "its ServiceAccount",
         ),
         (Place(RBAC, "v1", "clusterrolebindings", "", "x"), {}, "the whole cluster"),
         (Place("", "v1", "configmaps", "kube-system", "x"), {}, "the whole cluster"),

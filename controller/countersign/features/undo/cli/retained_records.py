@@ -482,10 +482,10 @@ def describe_approval(kept: Sequence[Record], changes: Sequence[Change]) -> str:
             if approval.has(entry):
                 return f"{reviewers} approved its deletion"
             # An entry does not name its approval, so this may be another update in the same period.
-            if (
-                (entry.uid, entry.username) == (text(record.target, "uid"), approval.requester)
-                and approved_at <= entry.at <= approval.usable
-            ):
+            if (entry.uid, entry.username) == (
+                text(record.target, "uid"),
+                approval.requester,
+            ) and approved_at <= entry.at <= approval.usable:
                 return f"may reverse a change that {reviewers} approved ({record.name})"
     return ""
 
