@@ -21,7 +21,7 @@ def login(**user):
 
 
 def test_a_mark_that_is_itself_an_impersonation_holds_nobody():
-    assert why_not_held(login(**{"as": "frank"}), MARKED, "").startswith("NOT HELD")
+    assert why_not_held(login(**{"as": "frank"}), MARKED, "").startswith("This agent can bypass")
 
 
 def test_no_answer_is_no_comfort():
