@@ -19,8 +19,9 @@ from typing import Any
 import uvloop
 
 from countersign.http.server import Server
-from countersign.webhook.app import application
+from countersign.webhook.app import create_app
 from countersign.webhook.metrics import PrometheusMetrics
+from countersign.webhook.routes import build_decision_router
 from tests.bench.world import SIZES, review
 
 _UID = re.compile(rb'"uid":"[^"]*"')
@@ -48,7 +49,11 @@ async def main(kind: str, folder: Path) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder / "tls.crt", folder / "tls.key")
     metrics = PrometheusMetrics(version="bench")
-    app = null if kind == "null" else application(review(metrics, SIZES[kind]), metrics)
+    app = (
+        null
+        if kind == "null"
+        else create_app([build_decision_router(review(metrics, SIZES[kind]), metrics)], metrics)
+    )
     listening = socket.create_server(("127.0.0.1", 0))
     new = folder / f"{kind}.new"
     new.write_text(str(listening.getsockname()[1]))

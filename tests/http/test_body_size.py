@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.http import posts
-from countersign.http.posts import parsed_size, text_size
+from countersign.http import body_size
+from countersign.http.body_size import estimate_parsed_bytes, measure_text
 
 TEXT = st.text('[]{}"\\,:aä')
 TREES = st.recursive(
@@ -26,10 +26,12 @@ def containers(tree):
 @given(tree=TREES, ascii_=st.booleans(), piece=st.integers(1, 9))
 def test_objects_and_lists_are_counted_and_brackets_in_strings_are_not(tree, ascii_, piece):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(posts, "_FEW", -1)
-        patch.setattr(posts, "_PIECE", piece)
-        assert parsed_size(json.dumps(tree, ensure_ascii=ascii_).encode()) == 250 * containers(tree)
+        patch.setattr(body_size, "_MAX_FAST_COUNT", -1)
+        patch.setattr(body_size, "_CHUNK_BYTES", piece)
+        assert estimate_parsed_bytes(
+            json.dumps(tree, ensure_ascii=ascii_).encode()
+        ) == 250 * containers(tree)
 
 
 def test_an_escape_counts_as_the_character_that_it_stands_for():
-    assert text_size(rb"a\u003cb\u0026\\") == len(r"a<b&\\")
+    assert measure_text(rb"a\u003cb\u0026\\") == len(r"a<b&\\")

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from cryptography import x509
 
-from countersign.http import posts, server
+from countersign.http import review_route, server
 from tests.support.pems import Issued, ec_key, rsa_key
 from tests.support.webhook import HEAD, Webhook, one_answer, request, review, until_closed, webhook
 
@@ -141,16 +141,16 @@ def test_objects_that_would_fill_the_memory_are_refused(shared):
 @pytest.fixture
 def arrived(monkeypatch):
     """There is room for one large review. The event says that the server has read it."""
-    sizes, event, text_size = [], threading.Event(), posts.text_size
+    sizes, event, measure_text = [], threading.Event(), review_route.measure_text
 
     def counting(piece):
         sizes.append(len(piece))
         if sum(sizes) >= 900_000:
             event.set()
-        return text_size(piece)
+        return measure_text(piece)
 
-    monkeypatch.setattr(posts, "MAX_BODIES_BYTES", 2_000_000)
-    monkeypatch.setattr(posts, "text_size", counting)
+    monkeypatch.setattr(review_route, "MAX_BODIES_BYTES", 2_000_000)
+    monkeypatch.setattr(review_route, "measure_text", counting)
     return event
 
 

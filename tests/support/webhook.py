@@ -18,15 +18,16 @@ import uvloop
 from countersign.certificates.serving import ServingCertificate
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.response import Answer, Reason
-from countersign.features.authorizer.endpoint import PATH, authorizing
+from countersign.features.authorizer.endpoint import build_authorizer_router
 from countersign.features.authorizer.metrics import AccessCounters
 from countersign.features.authorizer.rule import Access, Deny, NoOpinion, Opinion
 from countersign.http.server import Server
 from countersign.kube.clock import SystemClock
 from countersign.kube.errors import UnableError
 from countersign.rbac.bypasses import Ground
-from countersign.webhook.app import application
+from countersign.webhook.app import create_app
 from countersign.webhook.metrics import PrometheusMetrics
+from countersign.webhook.routes import build_decision_router, build_heartbeat_router
 from tests.support.pems import Authority, Issued, ec_key
 from tests.support.world import MemoryApi
 
@@ -59,7 +60,7 @@ class ScriptedService:
     `unable` cannot decide. Else a refusal.
     """
 
-    async def review(self, request: Request, *, deadline: float) -> Answer:
+    async def review(self, request: Request, *, deadline: float, rules: bool) -> Answer:
         verb, _, rest = request.name.partition("-")
         match verb:
             case "sleep":
@@ -80,10 +81,11 @@ class ScriptedService:
                 )
             case _:
                 pass
-        return Answer(allowed=False, reason=Reason.PENDING, message=f"held: {request.name}")
-
-    def ready(self) -> str:
-        return ""
+        return Answer(
+            allowed=False,
+            reason=Reason.PENDING,
+            message=f"held{' by a rule' * rules}: {request.name}",
+        )
 
 
 class ScriptedAuthorizer:
@@ -125,10 +127,10 @@ class Webhook:
             client_authorities=client_authorities,
         )
         counters = AccessCounters(metrics.registry)
-        others = {PATH: (counters, authorizing(ScriptedAuthorizer(), counters))} if access else {}
-        app = application(
-            ScriptedService(), metrics, ready=[self._certificate.ready], others=others, **options
-        )
+        routers = [build_decision_router(ScriptedService(), metrics), build_heartbeat_router()]
+        if access:
+            routers.append(build_authorizer_router(ScriptedAuthorizer(), counters))
+        app = create_app(routers, metrics, readiness_checks=[self._certificate.ready], **options)
         self.web = Server(app, self._certificate.context, **of_server)
         self.listening = socket.create_server(("127.0.0.1", 0))
         self.port: int = self.listening.getsockname()[1]

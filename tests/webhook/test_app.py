@@ -129,3 +129,22 @@ def test_before_the_first_certificate_it_lives_and_says_what_it_waits_for():
         status, text = started.ask("GET", "/readyz")
         assert status == 503
         assert re.search("The Secret countersign/countersign-webhook-tls: .* not found", text)
+
+
+def test_rules_route_tells_the_service_that_an_agent_rule_matched(shared):
+    status, text = shared.ask("POST", "/rules", review())
+    assert (status, "held by a rule: payments" in text) == (200, True)
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT", "PROPFIND"])
+def test_other_methods_get_the_error_that_says_what_the_path_is_for(shared, method):
+    status, text = shared.ask(method, "/validate")
+    assert (status, "only answers AdmissionReviews" in text) == (400, True)
+
+
+@pytest.mark.parametrize(
+    ("path", "status"),
+    [("/validate/", 200), ("/validate/a/%0A", 200), ("/validate%0A", 404), ("//validate", 404)],
+)
+def test_route_answers_only_at_its_path_and_below_it(shared, path, status):
+    assert shared.ask("POST", path, review())[0] == status

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 
 import uvloop
 
-from countersign.api.names import DOOR
 from countersign.app.features import list_hooks
 from countersign.cache.informer import Informer, WatchedState
 from countersign.cache.live_read import ApiLiveLook
@@ -20,13 +19,12 @@ from countersign.decision_log.writer import StreamDecisionLog
 from countersign.http.server import Server
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock, SystemClock
-from countersign.policies.label_webhook import PATH as LABEL
 from countersign.rbac.access_review import ApiAccess
 from countersign.rbac.cache import RightsBook
 from countersign.rbac.privileged_cache import LiveStrengths
 from countersign.webhook.agent_rules import Door
 from countersign.webhook.apiserver_probe import ApiServerProbe
-from countersign.webhook.app import application, reviewing
+from countersign.webhook.app import create_app
 from countersign.webhook.attempt_log import AttemptLog
 from countersign.webhook.change_request_client import ApiRequests
 from countersign.webhook.change_requests import Opening
@@ -36,7 +34,12 @@ from countersign.webhook.extension import WebhookContext, WebhookExtension
 from countersign.webhook.labelling import Labeller
 from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.parsers import WireParsers
-from countersign.webhook.review import AtTheDoor, Review
+from countersign.webhook.review import Review
+from countersign.webhook.routes import (
+    build_decision_router,
+    build_heartbeat_router,
+    build_label_router,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,15 +167,15 @@ def run_webhook(settings: Settings) -> int:
 
 async def _serve(settings: Settings) -> int:
     parts = build_webhook(settings)
-    app = application(
-        parts.review,
+    app = create_app(
+        [
+            build_decision_router(parts.review, parts.metrics),
+            *(router for each in parts.extensions for router in each.routers),
+            build_label_router(parts.labeller),
+            build_heartbeat_router(),
+        ],
         parts.metrics,
-        ready=[parts.certificate.ready, parts.reach.ready],
-        others={
-            DOOR: (parts.metrics, reviewing(AtTheDoor(parts.review), parts.metrics)),
-            LABEL: (None, parts.labeller.answer),
-            **{path: route for each in parts.extensions for path, route in each.routes.items()},
-        },
+        readiness_checks=[parts.review.ready, parts.certificate.ready, parts.reach.ready],
         secret_paths={
             route: path for each in parts.extensions for route, path in each.secret_paths.items()
         },

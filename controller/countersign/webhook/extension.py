@@ -1,19 +1,17 @@
 """How an optional feature plugs into the webhook's process."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+
+from fastapi import APIRouter
 
 from countersign.config.settings import Settings
 from countersign.decision.request import Request
-from countersign.http.posts import Answer, Counters
 from countersign.kube.api import Api
 from countersign.webhook.dependencies import DeletionRecorder, Outside
 from countersign.webhook.evaluate import Judge
 from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.review import Review
-
-Routes = Mapping[str, tuple[Counters | None, Answer]]
-"""Endpoints for POST requests, by path."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +33,8 @@ class WebhookContext:
 class WebhookExtension:
     """What a feature adds."""
 
-    routes: Routes = field(default_factory=dict)
+    routers: Sequence[APIRouter] = ()
+    """Each is made by `create_review_router`, so that its routes have the checks of /validate."""
     secret_paths: Mapping[str, Callable[[], str]] = field(default_factory=dict)
     """By route, the whole path with its secret suffix, at which alone the route answers."""
     recorder: DeletionRecorder | None = None

@@ -18,7 +18,7 @@ from countersign.decision.labels import (
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.http.admission_review import ReviewRefused, decode, encode_patch
-from countersign.http.posts import Reply
+from countersign.http.review_route import Reply
 from countersign.kube.api import Api, ApiError, NotFoundError
 from countersign.kube.document import strings
 from countersign.kube.errors import UnableError

@@ -10,7 +10,7 @@ A review never raises: every error becomes a denial (invariant 1).
 """
 
 import logging
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from countersign.cache.views import Look
 from countersign.decision import denial
@@ -229,16 +229,3 @@ class Review:
         if answer.reason is Reason.AUDIT and not request.dry_run:
             metrics.would_refuse(answer.audit["environments"].split(","))
         return answer
-
-
-@dataclass(frozen=True, slots=True)
-class AtTheDoor:
-    """The same service, for the path /rules."""
-
-    service: Review
-
-    def ready(self) -> str:
-        return self.service.ready()
-
-    async def review(self, request: Request, *, deadline: float) -> Answer:
-        return await self.service.review(request, deadline=deadline, rules=True)

@@ -10,11 +10,13 @@ import logging
 from http import HTTPStatus
 from typing import Final, Protocol
 
+from fastapi import APIRouter, Request, Response
+
 from countersign.decision.request import UserInfo
 from countersign.features.authorizer.access_review import decode, encode
 from countersign.features.authorizer.metrics import AccessCounters
 from countersign.features.authorizer.rule import Access, Opinion
-from countersign.http.posts import Answer, Reply
+from countersign.http.review_route import Reply, create_review_router
 from countersign.kube.errors import UnableError
 
 PATH: Final = "/authorize"
@@ -27,9 +29,12 @@ class AccessService(Protocol):
         """Decide and record, without waiting. Raises UnableError."""
 
 
-def authorizing(service: AccessService, metrics: AccessCounters) -> Answer:
-    async def answer(body: bytes) -> Reply:
-        user, access = decode(body)
+def build_authorizer_router(service: AccessService, metrics: AccessCounters) -> APIRouter:
+    router = create_review_router(metrics)
+
+    @router.post(PATH)
+    async def authorize(request: Request) -> Response:
+        user, access = decode(await request.body())
         try:
             return Reply(HTTPStatus.OK, encode(service.authorize(user, access)))
         except UnableError as error:
@@ -40,8 +45,6 @@ def authorizing(service: AccessService, metrics: AccessCounters) -> Answer:
             _log.exception("deciding on an access by %s failed", ascii(user.username))
             why = "an internal error; see the webhook's log."
         text = f"Countersign has no opinion: {why}".encode()
-        return Reply(
-            HTTPStatus.SERVICE_UNAVAILABLE, text, b"text/plain; charset=utf-8", decided=False
-        )
+        return Reply(HTTPStatus.SERVICE_UNAVAILABLE, text, "text/plain", decided=False)
 
-    return answer
+    return router

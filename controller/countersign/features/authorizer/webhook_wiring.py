@@ -1,7 +1,7 @@
 """Adds the route /authorize to the webhook."""
 
 from countersign.features.authorizer.authorize import Authorizing
-from countersign.features.authorizer.endpoint import PATH, authorizing
+from countersign.features.authorizer.endpoint import build_authorizer_router
 from countersign.features.authorizer.metrics import AccessCounters
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
@@ -14,4 +14,4 @@ def extend_webhook(context: WebhookContext) -> WebhookExtension:
     service = Authorizing(
         outside.state, outside.clock, outside.log, counters, our_namespace=settings.namespace
     )
-    return WebhookExtension(routes={PATH: (counters, authorizing(service, counters))})
+    return WebhookExtension(routers=[build_authorizer_router(service, counters)])

@@ -1,11 +1,13 @@
 """Adds the history to the webhook: the route /history, and the recorder of allowed deletions."""
 
+from fastapi import Request, Response
+
 from countersign.features.undo.history.decision_overlap import Foresight
 from countersign.features.undo.history.follow_up import Road
 from countersign.features.undo.history.recorder import Recorder
 from countersign.features.undo.history.webhook_configuration import PATH
 from countersign.http.admission_review import decode
-from countersign.http.posts import Reply
+from countersign.http.review_route import create_review_router
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
@@ -27,12 +29,16 @@ def extend_webhook(context: WebhookContext) -> WebhookExtension:
     if not settings.history:
         return WebhookExtension()
 
-    async def log_and_record(body: bytes) -> Reply:
+    router = create_review_router()
+
+    @router.post(PATH)
+    async def record_change(request: Request) -> Response:
+        body = await request.body()
         context.log_attempt(decode(body))
         return await recorder.answer(body)
 
     return WebhookExtension(
-        routes={PATH: (None, log_and_record)},
+        routers=[router],
         secret_paths={PATH: recorder.path},
         recorder=recorder,
         finish=recorder.finish,

@@ -17,7 +17,7 @@ from countersign.features.undo.cli.history_reader import Store
 from countersign.features.undo.history.entry import Entry, Place, parse_entry
 from countersign.features.undo.history.webhook_reconciler import Shown
 from countersign.policies.objects import Site, root_of
-from countersign.webhook.app import _only_at
+from countersign.webhook.app import _require_secret_path
 from tests.features.undo.history._recorded import COLLECTOR, STORE, Kept
 from tests.features.undo.volumes._retaining import DAY, annotate, see
 from tests.support.objects import HOUR, KIRO, MINUTE, NOW
@@ -230,7 +230,7 @@ def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_aft
 
 
 async def test_the_history_answers_only_at_its_whole_path(kept):
-    app = _only_at(Response(status_code=200), "/history", kept.recorder.path)
+    app = _require_secret_path(Response(status_code=200), "/history", kept.recorder.path)
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://webhook"
     ) as client:

@@ -34,7 +34,7 @@ from countersign.features.undo.history.kinds import is_passing, is_sealed
 from countersign.features.undo.history.storage import HELM, new_name, trial_write
 from countersign.features.undo.history.webhook_configuration import path_for
 from countersign.http.admission_review import ReviewRefused, decode, encode
-from countersign.http.posts import Reply
+from countersign.http.review_route import Reply
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import JsonObject, items, mapping, strings, text, uid_of
 from countersign.kube.errors import UnableError

@@ -1,0 +1,41 @@
+"""Estimates the size of a JSON body without parsing it."""
+
+from typing import Final
+
+_CONTAINER_BYTES: Final = 250  # one parsed object or list, with its copy for a digest
+_MAX_FAST_COUNT: Final = 50_000
+_CHUNK_BYTES: Final = 65_536
+
+
+def measure_text(chunk: bytes) -> int:
+    """The length, with each escape counted as one character.
+
+    The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
+    object.
+    """
+    return len(chunk) - 5 * chunk.count(b"\\u00")
+
+
+def estimate_parsed_bytes(body: bytes) -> int:
+    """The memory that the body's objects and lists will take.
+
+    The fast count includes brackets in strings. If it is high, an exact count leaves them out.
+    """
+    count = _count_brackets(body)
+    if count > _MAX_FAST_COUNT:
+        count = _count_brackets_outside_strings(body)
+    return _CONTAINER_BYTES * count
+
+
+def _count_brackets(body: bytes) -> int:
+    return body.count(b"{") + body.count(b"[")
+
+
+def _count_brackets_outside_strings(body: bytes) -> int:
+    unescaped, count, in_string = body.replace(b"\\\\", b"").replace(b'\\"', b""), 0, 0
+    for start in range(0, len(unescaped), _CHUNK_BYTES):
+        # The parts lie alternately outside and inside of strings.
+        parts = unescaped[start : start + _CHUNK_BYTES].split(b'"')
+        count += _count_brackets(b"".join(parts[in_string::2]))
+        in_string = (in_string + len(parts) - 1) % 2
+    return count

@@ -1,0 +1,196 @@
+"""The FastAPI route class for endpoints that the API server calls.
+
+Before an endpoint runs, and before anything is parsed, the route checks the client certificate and
+the limits on size, memory and time. Endpoints take the raw body and not a pydantic model, since
+digests need numbers exactly as they were written.
+"""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any, ClassVar, Final, Protocol
+
+from fastapi import APIRouter, Request, Response
+from fastapi.routing import APIRoute
+from starlette.convertors import PathConvertor, register_url_convertor
+
+from countersign.api.names import MANUAL
+from countersign.http.admission_review import MAX_REVIEW_BYTES, ReviewRefused
+from countersign.http.body_size import estimate_parsed_bytes, measure_text
+from countersign.http.server import Connection
+
+MAX_BODIES_BYTES: Final = 128 * 1024 * 1024
+"""The memory for all bodies that are being received or answered.
+
+When it is used up, only bodies up to _SMALL_BODY_BYTES are answered.
+"""
+
+_SMALL_BODY_BYTES: Final = 128 * 1024
+
+_Handler = Callable[[Request], Coroutine[Any, Any, Response]]
+
+
+class Reply(Response):
+    """`decided=False` closes the connection, so that the API server tries another replica next."""
+
+    def __init__(
+        self, status: int, body: bytes, media_type: str = "application/json", decided: bool = True
+    ) -> None:
+        super().__init__(body, status, None if decided else {"connection": "close"}, media_type)
+
+
+class Counters(Protocol):
+    def received(self) -> None:
+        """Count a request to the route."""
+
+    def unreadable(self, status: int) -> None:
+        """Count a request that was answered with an HTTP error."""
+
+
+@dataclass(slots=True)
+class ReviewLimits:
+    """Shared by all review routes of an application, as `app.state.review_limits`."""
+
+    callers: frozenset[str]
+    """The common names that the client certificate may have. Empty: no certificate is needed."""
+    seconds: float
+    """The time to receive and answer one body."""
+    reserved_bytes: int = 0
+    """The memory that the bodies in progress take."""
+
+
+def create_review_router(counters: Counters | None = None) -> APIRouter:
+    """A router whose routes are ReviewRoutes, and count their requests in `counters`."""
+    return APIRouter(route_class=type("ReviewRoute", (ReviewRoute,), {"counters": counters}))
+
+
+class _SubpathConvertor(PathConvertor):
+    """Matches nothing, or a slash and whatever follows it."""
+
+    regex = r"(?s:/.*)?\Z"
+
+
+register_url_convertor("subpath", _SubpathConvertor())
+
+
+class ReviewRoute(APIRoute):
+    """Also answers below its path: the webhook's URLs end in advice for agents, which the API server
+    prints when it gets no answer. Every HTTP method gets the same checks and error messages.
+
+    An endpoint raises ReviewRefused for a body that it cannot answer.
+    """
+
+    counters: ClassVar[Counters | None] = None
+
+    def __init__(self, path: str, endpoint: Callable[..., Any], **options: Any) -> None:
+        options |= {"methods": set(), "operation_id": path}
+        super().__init__(path + "{advice:subpath}", endpoint, **options)
+
+    def get_route_handler(self) -> _Handler:
+        call_endpoint, counters = super().get_route_handler(), self.counters
+
+        async def handle_review(request: Request) -> Response:
+            if counters is not None:
+                counters.received()
+            try:
+                response = await _call_within_limits(call_endpoint, request)
+            except ReviewRefused as error:
+                if counters is not None:
+                    counters.unreadable(error.status)
+                message = str(error).encode("utf-8", "backslashreplace")
+                response = Reply(error.status, message, "text/plain", decided=False)
+            if _get_connection(request).web.leaving:
+                response.headers["connection"] = "close"
+            return response
+
+        return handle_review
+
+
+async def _call_within_limits(call_endpoint: _Handler, request: Request) -> Response:
+    limits: ReviewLimits = request.app.state.review_limits
+    _check_client_certificate(_get_connection(request), limits.callers)
+    memory = _MemoryReservation(limits)
+    try:
+        async with asyncio.timeout(limits.seconds):
+            body = await _receive_body(request, memory)
+            memory.reserve(estimate_parsed_bytes(body))
+            return await call_endpoint(_ReceivedRequest(request, body))
+    except TimeoutError as error:
+        raise ReviewRefused(
+            f"The review did not arrive, or was not decided, within {limits.seconds:g} seconds.",
+            HTTPStatus.REQUEST_TIMEOUT,
+        ) from error
+    finally:
+        memory.release()
+
+
+def _get_connection(request: Request) -> Connection:
+    connection: Connection = request.scope["state"]["connection"]
+    return connection
+
+
+def _check_client_certificate(connection: Connection, callers: frozenset[str]) -> None:
+    name = connection.client_name
+    if not callers or name in callers:
+        return
+    presented = f"the certificate of {name[:64]!a}" if name else "no client certificate"
+    raise ReviewRefused(
+        f"Countersign only accepts reviews from the API server, and this connection shows {presented} ({MANUAL}webhook-hardening.md).",
+        HTTPStatus.FORBIDDEN,  # not 401, whose text the API server does not pass on
+    )
+
+
+class _MemoryReservation:
+    """One request's share of MAX_BODIES_BYTES."""
+
+    def __init__(self, limits: ReviewLimits) -> None:
+        self._limits = limits
+        self._bytes = 0
+
+    def reserve(self, size: int) -> None:
+        """Raises ReviewRefused."""
+        self._bytes += size
+        self._limits.reserved_bytes += size
+        if self._bytes > MAX_BODIES_BYTES:
+            raise ReviewRefused(
+                "The objects in this review have too many parts.",
+                HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+            )
+        if self._bytes > _SMALL_BODY_BYTES and self._limits.reserved_bytes > MAX_BODIES_BYTES:
+            raise ReviewRefused(
+                "Too many large reviews at once: send this one again.",
+                HTTPStatus.TOO_MANY_REQUESTS,
+            )
+
+    def release(self) -> None:
+        self._limits.reserved_bytes -= self._bytes
+
+
+async def _receive_body(request: Request, memory: _MemoryReservation) -> bytes:
+    connection, chunks, size = _get_connection(request), [], 0
+    while True:
+        # If the client has disconnected, the body ends here, and is not valid JSON.
+        message = await request.receive()
+        connection.heard()
+        chunks.append(message.get("body", b""))
+        memory.reserve(2 * len(chunks[-1]))  # once for the chunks, once for the joined body
+        size += measure_text(chunks[-1])
+        if size > MAX_REVIEW_BYTES:
+            raise ReviewRefused(
+                f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",
+                HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+            )
+        if not message.get("more_body"):
+            return b"".join(chunks)
+
+
+class _ReceivedRequest(Request):
+    """A request whose body was already received within the limits."""
+
+    def __init__(self, request: Request, body: bytes) -> None:
+        super().__init__(request.scope, request.receive)
+        self._received = body
+
+    async def body(self) -> bytes:
+        return self._received

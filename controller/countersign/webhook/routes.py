@@ -1,0 +1,106 @@
+"""The core's routes that the API server posts AdmissionReviews to.
+
+Every failure is a denial: a 4xx with one sentence for an unreadable review, otherwise an
+AdmissionReview with `allowed: false`. http/review_route.py has the checks that run before these
+functions. Features add /history and /authorize.
+"""
+
+import logging
+import time
+from http import HTTPStatus
+from typing import Final, Protocol
+
+from fastapi import APIRouter, Response
+from fastapi import Request as HttpRequest
+
+from countersign.api.names import DOOR, HEARD, HEARTBEAT
+from countersign.decision import denial
+from countersign.decision.request import Request
+from countersign.decision.response import Answer, Reason
+from countersign.http.admission_review import decode, encode
+from countersign.http.review_route import Counters, Reply, create_review_router
+from countersign.policies.label_webhook import PATH as LABEL
+from countersign.webhook.labelling import Labeller
+
+PATH: Final = "/validate"
+DECISION_SECONDS: Final = 8.0
+
+_log: Final = logging.getLogger(__name__)
+
+
+class ReviewService(Protocol):
+    async def review(self, request: Request, *, deadline: float, rules: bool = False) -> Answer:
+        """Decide, record and answer before `deadline` (on the clock of `time.monotonic`).
+
+        An exception becomes a denial without a record.
+        """
+
+
+class EndpointMetrics(Counters, Protocol):
+    """The routes count requests. The service counts decisions."""
+
+    def failed(self) -> None:
+        """Count a decision that ended in an exception, and so in a denial."""
+
+
+def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> APIRouter:
+    router = create_review_router(metrics)
+
+    @router.post(PATH)
+    async def validate(request: HttpRequest) -> Response:
+        """Decide on a change that may require approval."""
+        return await _answer_review(service, metrics, await request.body(), rules=False)
+
+    @router.post(DOOR)
+    async def apply_agent_rules(request: HttpRequest) -> Response:
+        """Decide on a request that matches an agent rule."""
+        return await _answer_review(service, metrics, await request.body(), rules=True)
+
+    return router
+
+
+def build_label_router(labeller: Labeller) -> APIRouter:
+    router = create_review_router()
+
+    @router.post(LABEL)
+    async def label(request: HttpRequest) -> Response:
+        """Set our labels, on clusters without a MutatingAdmissionPolicy."""
+        return await labeller.answer(await request.body())
+
+    return router
+
+
+def build_heartbeat_router() -> APIRouter:
+    router = create_review_router()
+
+    @router.post(f"/{HEARTBEAT}")
+    async def answer_heartbeat(request: HttpRequest) -> Response:
+        """Answer the operator's probe (operator/webhook_probe.py).
+
+        This is not a decision: nothing is recorded, and only dry runs are allowed.
+        """
+        review = decode(await request.body())
+        answer = (
+            Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=(HEARD,))
+            if review.dry_run
+            else denial.unable("only dry runs are answered here.")
+        )
+        return Reply(HTTPStatus.OK, encode(review.uid, answer))
+
+    return router
+
+
+async def _answer_review(
+    service: ReviewService, metrics: EndpointMetrics, body: bytes, *, rules: bool
+) -> Reply:
+    request = decode(body)
+    try:
+        deadline = time.monotonic() + DECISION_SECONDS
+        answer = await service.review(request, deadline=deadline, rules=rules)
+        encoded = encode(request.uid, answer)
+    except Exception:  # noqa: BLE001  # an error must never allow a request
+        metrics.failed()
+        _log.exception("review %s: deciding failed, so it was refused", request.uid)
+        answer = denial.unable("an internal error; see the webhook's log.")
+        encoded = encode(request.uid, answer)
+    return Reply(HTTPStatus.OK, encoded, decided=answer.reason is not Reason.UNABLE)
