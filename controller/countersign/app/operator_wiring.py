@@ -21,6 +21,7 @@ from countersign.config.client import build_api
 from countersign.config.settings import Settings
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import SystemClock
+from countersign.operator import handlers
 from countersign.operator.break_glass import GlassWatch, glass_condition
 from countersign.operator.certificate import Rollover
 from countersign.operator.change_request.impact import ApiImpact
@@ -291,6 +292,7 @@ def _events(context: OperatorContext) -> KopfEvents:
     settings = context.settings
     return KopfEvents(
         context.watches,
+        handlers.registry,
         api_server=settings.api_server,
         ca_file=settings.api_ca_file,
         token_file=settings.token_file,

@@ -1,22 +1,21 @@
-"""Watches our settings with kopf, for the operator.
+"""Runs kopf with the operator's handlers (operator/handlers.py), and connects them to the informer.
 
-We only use kopf's `on.event`, since other handlers write annotations and finalizers on the objects.
-kopf does not report objects that were deleted while a watch was down, so the `Informer` also lists
-these kinds. kopf reads a whole collection at once, and keeps complete objects in memory. So it only
-watches our settings: other objects, and change requests, could fill the memory.
+kopf does not report objects that were deleted while a watch was down, so the informer also lists
+these kinds periodically.
 """
 
 import asyncio
 import logging
 import ssl
 import threading
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
 import kopf
 
 from countersign.api.names import GROUP
-from countersign.cache.informer import Informer
+from countersign.cache.informer import Informer, path_of
 from countersign.kube.trust import with_older_authorities
 
 _SOON: Final = 0.05  # seconds
@@ -31,9 +30,17 @@ class KopfEvents:
     """`run` until cancelled. `identity` names this process in kopf's log."""
 
     def __init__(
-        self, watches: Informer, *, api_server: str, ca_file: Path, token_file: Path, identity: str
+        self,
+        watches: Informer,
+        registry: kopf.OperatorRegistry,
+        *,
+        api_server: str,
+        ca_file: Path,
+        token_file: Path,
+        identity: str,
     ) -> None:
         self._watches = watches
+        self._registry = registry
         self._api_server = api_server
         self._ca_file = ca_file
         self._token_file = token_file
@@ -51,7 +58,11 @@ class KopfEvents:
         try:
             await asyncio.to_thread(
                 kopf.run,
-                registry=self._registry(asyncio.get_running_loop()),
+                registry=self._registry,
+                memo=kopf.Memo(
+                    read_credentials=self._read_credentials,
+                    update_cache=partial(self._update_cache, asyncio.get_running_loop()),
+                ),
                 settings=settings(),
                 standalone=True,
                 clusterwide=True,
@@ -62,34 +73,24 @@ class KopfEvents:
         finally:
             stop.set()
 
-    def _registry(self, loop: asyncio.AbstractEventLoop) -> kopf.OperatorRegistry:
-        registry = kopf.OperatorRegistry()
-
-        @kopf.on.login(registry=registry)
-        def login(**_: Any) -> kopf.ConnectionInfo:
+    def _read_credentials(self) -> kopf.ConnectionInfo:
+        return _Login(
+            server=self._api_server,
+            ca_path=str(self._ca_file),
+            scheme="Bearer",
             # Read it for each login, since the kubelet renews it.
-            token = self._token_file.read_text().strip()
-            return _Login(
-                server=self._api_server,
-                ca_path=str(self._ca_file),
-                scheme="Bearer",
-                token=token,
-                # Never use a proxy for the API server, even if notifications need one.
-                trust_env=False,
-            )
+            token=self._token_file.read_text().strip(),
+            # Never use a proxy for the API server, even if notifications need one.
+            trust_env=False,
+        )
 
-        async def hand_on(*, event: Any, param: Any = None, **_: Any) -> None:
-            loop.call_soon_threadsafe(
-                self._watches.heard, param, event["type"] or "MODIFIED", event["object"]
-            )
-
-        for path in self._watches.brought:
-            group, version, plural = [
-                "",
-                *path.removeprefix("/api/").removeprefix("/apis/").split("/"),
-            ][-3:]
-            kopf.on.event(group, version, plural, registry=registry, id=plural, param=path)(hand_on)
-        return registry
+    def _update_cache(
+        self, loop: asyncio.AbstractEventLoop, plural: str, event: kopf.RawEvent
+    ) -> None:
+        """Called in kopf's thread. The events of its initial list have no type."""
+        loop.call_soon_threadsafe(
+            self._watches.heard, path_of(plural), event["type"] or "MODIFIED", event["object"]
+        )
 
 
 def settings() -> kopf.OperatorSettings:
