@@ -18,6 +18,7 @@ _HEREDOC = re.compile(r"<<-?\s*'?(\w+)'?")
 _LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
 _INLINE = re.compile(r"(?<!`)`([^`\n]+)`(?!`)")
 _HEADING = re.compile(r"^#+ (.*)$")
+_HTML_ANCHOR = re.compile(r'<a id="([\w-]+)"></a>')
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +74,11 @@ class Page:
         return _INLINE.findall(self.prose())
 
     def anchors(self) -> set[str]:
+        """Those of the headings, and the invisible ones that keep old links working."""
         titles = [
             match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))
         ]
-        return {anchor(title) for title in titles}
+        return {anchor(title) for title in titles} | set(_HTML_ANCHOR.findall(self.prose()))
 
     def commands(self) -> list[Command]:
         return [command for block in self.blocks("console") for command in commands_in(block)]
