@@ -80,6 +80,14 @@ class Terminal:
     def width(self) -> int:
         return shutil.get_terminal_size().columns
 
+    def supports(self, characters: str) -> bool:
+        """Whether the output's encoding has these characters."""
+        try:
+            characters.encode(self._out.encoding or "utf-8")
+        except UnicodeEncodeError:
+            return False
+        return True
+
     def say(self, *parts: Part) -> None:
         """One line, or several, at once: the program may wait after them."""
         self._out.write("".join(map(self._shown, parts)) + "\n")
@@ -131,14 +139,16 @@ class Terminal:
         """
         if not (self._typed.isatty() and self._out.isatty()):
             raise NoTerminalError(
-                "This needs a terminal, since a person has to answer. Run it in one."
+                "This command asks a person for confirmation, so it needs an interactive terminal. Run it in one."
             )
         self._out.write(self._shown(question))
         self._out.flush()
         line = _lenient(self._typed).readline()
         if not line:
             self._out.write("\n")
-            raise NoTerminalError("The input ended before there was an answer.")
+            raise NoTerminalError(
+                "The input ended before the question was answered. Run the command again in an interactive terminal."
+            )
         return line.strip()
 
     def _shown(self, part: Part) -> str:

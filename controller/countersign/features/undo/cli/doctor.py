@@ -29,9 +29,9 @@ def check_secret_readers(identities: Sequence[JsonObject], store: str) -> Iterat
         for each in identities
         if any(map(reads, read_bypasses(mapping(each, "status"))))
     ]:
-        said = f"agent {listed(names, NAMED)} can read the old values of Secrets in the namespace {store}."
+        said = f"agent {listed(names, NAMED)} can read the recorded previous values of Secrets in namespace {store}."
         yield Finding(
             State.CHECK,
             said,
-            f"grant Secrets by Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
+            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
         )
