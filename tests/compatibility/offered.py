@@ -120,7 +120,7 @@ def _commands() -> Iterator[str]:
 
 def _outputs() -> Iterator[str]:
     """Where we make the documents ourselves."""
-    with contextlib.redirect_stdout(io.StringIO()) as printed:
+    with contextlib.redirect_stdout(io.TextIOWrapper(printed := io.BytesIO())) as stdout:
         program.main(
             [
                 "report",
@@ -132,6 +132,7 @@ def _outputs() -> Iterator[str]:
                 str(NOTE.parent / "stored/0fcfe43/decisions.log"),
             ]
         )
+    stdout.flush()
     yield from (f"report: {name}" for name in json.loads(printed.getvalue())[0])
     yield from (f"doctor: findings.{field.name}" for field in fields(Finding))
 
