@@ -41,25 +41,34 @@ def test_only_who_asked_and_their_sponsor_withdraw(cluster, tmp_path):
         other = cluster.kubectl(
             "rogue", "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"
         ).stdout
-        assert "may withdraw it" in note("rogue", name, ANNOTATION_WITHDRAWN, other).message
+        assert (
+            "To withdraw a pending request"
+            in note("rogue", name, ANNOTATION_WITHDRAWN, other).message
+        )
         for key in (
             ANNOTATION_WITHDRAWN,
             ANNOTATION_SPONSORS,
             ANNOTATION_REPLICAS,
             ANNOTATION_MEANWHILE,
         ):
-            assert "may withdraw it" in note("kiro", name, key, "bob@example.com").message
+            assert (
+                "To withdraw a pending request"
+                in note("kiro", name, key, "bob@example.com").message
+            )
         ran = Person.at(cluster.paths, user, tmp_path / user).run(
             f"kubectl countersign withdraw {name}"
         )
         assert f"{name} is withdrawn." in ran.text
         assert "withdrawn by" in cluster.wait_for(name, "Expired")["message"]
-        assert "may withdraw it" in note(user, name, ANNOTATION_WITHDRAWN, None).message
+        assert (
+            "To withdraw a pending request" in note(user, name, ANNOTATION_WITHDRAWN, None).message
+        )
     name = cluster.delete_namespace("kiro", namespace).held()
     cluster.approve(name)
     cluster.wait_for(name, "Approved")
     assert (
-        "may withdraw it" in note("alice", name, ANNOTATION_WITHDRAWN, "alice@example.com").message
+        "To withdraw a pending request"
+        in note("alice", name, ANNOTATION_WITHDRAWN, "alice@example.com").message
     )
 
 
@@ -124,3 +133,35 @@ def test_a_node_counts_like_what_runs_on_it(cluster):
         waiting.until(lambda: name in cordon(busy).message, "the cordon was to be refused")
         cordon(idle).passed()
         cluster.api.delete(path("pods", "web", namespace=namespace))
+
+
+def test_a_sponsor_ends_the_follow_up_denials_after_the_agents_withdrawal(cluster, tmp_path):
+    namespace = cluster.namespace()
+    configmaps = path("configmaps", namespace=namespace)
+    cluster.api.create(configmaps, manifest("ConfigMap", "settings"))
+    name = cluster.delete_namespace("kiro", namespace).held()
+
+    def withdraw(user):
+        person = Person.at(cluster.paths, user, tmp_path / user)
+        return person.run(f"kubectl countersign withdraw {name}")
+
+    def delete():
+        return cluster.delete("kiro", f"{configmaps}/settings", dry_run=True)
+
+    def username_of(user):
+        return cluster.kubectl(
+            user, "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"
+        ).stdout
+
+    def overwrite(user, username):
+        body = {"metadata": {"annotations": {ANNOTATION_WITHDRAWN: username}}}
+        return cluster.patch(user, path("changerequests", name), body)
+
+    assert withdraw("kiro").code == 0
+    cluster.wait_for(name, "Expired")
+    waiting.until(lambda: "WITHDRAWN BY YOU" in delete().message, "the agent was to be denied")
+    for user, username in (("kiro", "alice@example.com"), ("rogue", username_of("rogue"))):
+        overwrite(user, username).refused("To withdraw a pending request")
+    assert withdraw("alice").code == 0
+    waiting.allowed(delete, "the deletion after the sponsor's withdrawal")
+    overwrite("kiro", username_of("kiro")).refused("To withdraw a pending request")

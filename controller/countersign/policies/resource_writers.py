@@ -70,20 +70,20 @@ def record_policies(site: Site) -> list[Guard]:
         "validations": [
             refusal(
                 some(negated(request), negated(operation("CREATE")), by_webhook),
-                "Only Countersign's webhook creates ChangeRequests, when it holds a change back: send the change itself.",
+                "Only Countersign's webhook creates ChangeRequests, when it denies a change that requires approval. To request approval, run the command that makes the change.",
             ),
             refusal(
                 some(negated(every(request, updated)), "variables.same"),
                 f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {_REASON_LENGTH} characters. "
-                "While it waits, the requester or a sponsor may withdraw it.",
+                "To withdraw a pending request, its requester or a sponsor runs `kubectl countersign withdraw`.",
             ),
             refusal(
                 some(negated(every(approval, updated)), "variables.same"),
-                "Nobody may change an Approval: to withdraw it, create an Approval that rejects.",
+                "Nobody may change an Approval. To revoke it, reject its change request.",
             ),
             refusal(
                 some(negated(has_subresource("status")), by_operator, SUSPENDS),
-                "Only Countersign's operator writes the status of its objects.",
+                "Only Countersign's operator writes the status of its objects. Change the spec instead.",
             ),
             SUSPENSION_STAYS,
             refusal(
@@ -96,7 +96,7 @@ def record_policies(site: Site) -> list[Guard]:
             ),
             refusal(
                 some(negated(operation("DELETE")), by_operator),
-                "Only Countersign's operator deletes ChangeRequests and Approvals, some time after the change request has ended.",
+                "Only Countersign's operator deletes ChangeRequests and Approvals, some time after the change request has ended. To end a pending one, withdraw or reject it.",
             ),
             refusal(
                 some(
@@ -104,7 +104,7 @@ def record_policies(site: Site) -> list[Guard]:
                     _no_new_glass(),
                     every(is_human(), _may_break_glass()),
                 ),
-                f"Only a human with the verb {VERB} on protectedenvironments.{GROUP} may break the glass. Cluster administrators have it; for others, bind the ClusterRole countersign-break-glass.",
+                f"Only a human with the verb {VERB} on protectedenvironments.{GROUP} may use break-glass. Cluster administrators have that verb; for others, bind the ClusterRole countersign-break-glass.",
             ),
         ],
     }
@@ -164,13 +164,22 @@ def _free_note(by_webhook: str) -> str:
     """CEL: the one annotation of a ChangeRequest that this update may change, or ""."""
     reason, withdrawn = literal(ANNOTATION_REASON), literal(ANNOTATION_WITHDRAWN)
     asked = f"oldObject.?spec.requester.username == optional.of({USERNAME})"
+    is_sponsor = f'{USERNAME} in variables.oldNotes[?{literal(ANNOTATION_SPONSORS)}].orValue("").split("\\n")'
     withdraws = every(
-        f"!({withdrawn} in variables.oldNotes)",
         f"variables.newNotes[?{withdrawn}] == optional.of({USERNAME})",
-        'oldObject.?status.outcome.orValue("Pending") == "Pending"',
         some(
-            asked,
-            f'{USERNAME} in variables.oldNotes[?{literal(ANNOTATION_SPONSORS)}].orValue("").split("\\n")',
+            every(
+                f"!({withdrawn} in variables.oldNotes)",
+                'oldObject.?status.outcome.orValue("Pending") == "Pending"',
+                some(asked, is_sponsor),
+            ),
+            # A sponsor who takes over the agent's withdrawal ends its follow-up denials.
+            every(
+                f"{withdrawn} in variables.oldNotes",
+                f"variables.oldNotes[?{withdrawn}] == oldObject.?spec.requester.username",
+                negated(asked),
+                is_sponsor,
+            ),
         ),
     )
     explains = every(asked, f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}')
