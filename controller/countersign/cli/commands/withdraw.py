@@ -45,19 +45,25 @@ def _withdraw(cluster: Cluster, name: str, username: str) -> str:
         raise CountersignError(
             f"People have signed {name} already. Leave it unused, or ask a reviewer to reject it."
         )
-    if outcome_of(request) != Outcome.PENDING or text(
-        request, "metadata", "annotations", ANNOTATION_WITHDRAWN
-    ):
+    requester = text(request, "spec", "requester", "username")
+    withdrawn_by = text(request, "metadata", "annotations", ANNOTATION_WITHDRAWN)
+    is_agent = bool(items(request, "spec", "requester", "agents"))
+    # A sponsor who repeats the agent's withdrawal ends the hour of follow-up denials.
+    takes_over = is_agent and withdrawn_by == requester != username
+    if (outcome_of(request) != Outcome.PENDING or withdrawn_by) and not takes_over:
         return f"{name} has ended already."
     try:
-        cluster.text("annotate", f"{CHANGE_REQUESTS}/{name}", f"{ANNOTATION_WITHDRAWN}={username}")
+        cluster.text(
+            "annotate",
+            f"{CHANGE_REQUESTS}/{name}",
+            f"{ANNOTATION_WITHDRAWN}={username}",
+            *(["--overwrite"] if takes_over else []),
+        )
     except KubectlError as error:
         if error.not_permitted:
             raise CountersignError(_NO_RIGHT) from error
         raise
-    by_agent = items(request, "spec", "requester", "agents") and username == text(
-        request, "spec", "requester", "username"
-    )
+    by_agent = is_agent and username == requester
     return f"{name} is withdrawn." + (
         " For an hour, the agent should delete nothing there that others made." if by_agent else ""
     )
