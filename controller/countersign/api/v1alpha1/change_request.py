@@ -47,7 +47,12 @@ class ClusterModel(Closed):
     """The cluster that this is about."""
 
     name: Annotated[
-        str, Field(min_length=1, max_length=253, description="What people call the cluster.")
+        str,
+        Field(
+            min_length=1,
+            max_length=253,
+            description="The cluster's display name (the chart's value clusterName).",
+        ),
     ]
     uid: Annotated[
         str,
@@ -76,13 +81,13 @@ class TargetModel(Closed):
     ]
     namespace: Annotated[
         str,
-        Field(max_length=63, description="Its namespace; left out for a cluster-scoped object."),
+        Field(max_length=63, description="Its namespace; omitted for a cluster-scoped object."),
     ] = ""
     name: Annotated[str, Field(min_length=1, max_length=512, description="Its name.")]
     uid: Annotated[
         _Uid,
         Field(
-            description="Its UID: an object created later under the same name is another one. Left out for a CREATE."
+            description="Its UID: an object created later under the same name is not covered. Omitted for a CREATE."
         ),
     ] = ""
 
@@ -100,7 +105,7 @@ class ChangeModel(Closed):
         tuple[Annotated[str, Field(max_length=512)], ...],
         Field(
             max_length=128,
-            description="The same for people: one change a line.",
+            description="The change in human-readable form, one difference per line.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -113,10 +118,12 @@ class LossesModel(Closed):
     """
 
     volumes: Annotated[
-        Count | None, Field(description="PersistentVolumeClaims and their data.")
+        Count | None,
+        Field(description="The number of PersistentVolumeClaims that would be deleted."),
     ] = None
     load_balancers: Annotated[
-        Count | None, Field(description="LoadBalancer Services and their addresses.")
+        Count | None,
+        Field(description="The number of LoadBalancer Services that would lose their address."),
     ] = None
 
 
@@ -129,7 +136,9 @@ class RequesterModel(Closed):
     key: Annotated[
         str,
         Field(
-            min_length=1, max_length=16_384, description="What tells this requester from others."
+            min_length=1,
+            max_length=16_384,
+            description="Identifies the requester. An approval is valid only for a requester with this key.",
         ),
     ]
     agents: Annotated[
@@ -142,7 +151,7 @@ class RequesterModel(Closed):
         tuple[_Username, ...],
         Field(
             max_length=256,
-            description="The people who run these agents; their signatures do not count.",
+            description="The people who run these agents; they cannot approve this request.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -153,7 +162,7 @@ class ChangeRequestSpec(Closed):
 
     cluster: ClusterModel
     operation: Annotated[
-        Literal["CREATE", "UPDATE", "DELETE"], Field(description="What was asked for.")
+        Literal["CREATE", "UPDATE", "DELETE"], Field(description="The requested operation.")
     ]
     target: TargetModel
     change: ChangeModel = ChangeModel()
@@ -163,18 +172,24 @@ class ChangeRequestSpec(Closed):
         tuple[_Name, ...],
         Field(
             max_length=256,
-            description="The environments that hold the change back.",
+            description="The ProtectedEnvironments that require approval for this change.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
-    required: Annotated[StrictInt, Field(ge=1, le=21, description="How many people must sign.")]
+    required: Annotated[
+        StrictInt, Field(ge=1, le=21, description="How many reviewers must approve.")
+    ]
     round: Annotated[
         StrictInt,
         Field(
-            ge=1, le=2_147_483_647, description="Counts how often the same change was asked for."
+            ge=1,
+            le=2_147_483_647,
+            description="1 for the first request for this change, 2 for the next, and so on.",
         ),
     ]
-    expires_at: Annotated[Time, Field(description="Signatures count until then.")]
+    expires_at: Annotated[
+        Time, Field(description="When the request expires, unless it has been approved.")
+    ]
     statement: Annotated[
         str,
         Field(
@@ -201,17 +216,22 @@ class ReviewModel(Closed):
 
     at: Annotated[Time | None, Field(description="When the operator read it.")] = None
     protected_from_people: Annotated[
-        bool, Field(description="Whether one of the request's environments holds people back, too.")
+        bool,
+        Field(
+            description="Whether one of the request's environments also requires approval for people's changes."
+        ),
     ] = False
     use: Annotated[
-        Use, Field(description="The gravest way in which the target of a deletion is in use.")
+        Use,
+        Field(description="The most significant way in which the target of a deletion is in use."),
     ] = Use.UNKNOWN
     in_use: Annotated[
-        str, Field(max_length=1024, description="The same in words: pods, Services, hosts, mounts.")
+        str,
+        Field(max_length=1024, description="What uses the target: pods, Services, hosts, mounts."),
     ] = ""
     made_at: Annotated[Time | None, Field(description="When the target was created.")] = None
     made_by: Annotated[
-        str, Field(max_length=1024, description="Who created it, if the API server has noted that.")
+        str, Field(max_length=1024, description="Who created it, if that was recorded.")
     ] = ""
     secrets: Annotated[
         tuple[_Name, ...],
@@ -241,7 +261,7 @@ class ChangeRequestStatus(Status):
         tuple[Annotated[str, Field(max_length=1024)], ...],
         Field(
             max_length=64,
-            description="The claims and load balancers that would be deleted, as they were when the request was new. Signatures cover spec.losses.",
+            description="One line for each PVC, volume and load balancer that would be deleted. Programs should read lossDetails.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -249,7 +269,7 @@ class ChangeRequestStatus(Status):
         str,
         Field(
             max_length=2048,
-            description="How long data is kept after the deletion, so that people can undo it; and what is lost for good.",
+            description="What can be restored after the deletion, and what is permanently lost, as a sentence. Programs should read retention.",
         ),
     ] = ""
     review: ReviewModel | None = None
@@ -257,20 +277,23 @@ class ChangeRequestStatus(Status):
         tuple[SignatureModel, ...],
         Field(
             max_length=64,
-            description="The signatures that count now.",
+            description="The approvals that currently count.",
             json_schema_extra=list_map("reviewer"),
         ),
     ] = ()
     # A printer column shows the first entry of a list, so this is a text.
     signed: Annotated[
         str,
-        Field(max_length=1024, description="How many of the required people have signed, and who."),
+        Field(
+            max_length=1024,
+            description="How many of the required reviewers have approved, and who.",
+        ),
     ] = ""
     eligible_reviewers: Annotated[
         tuple[_Name, ...],
         Field(
             max_length=1024,
-            description="The Reviewers whose signature would count.",
+            description="The Reviewers who may approve this request.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -278,7 +301,7 @@ class ChangeRequestStatus(Status):
         str,
         Field(
             max_length=253,
-            description="The Reviewer who asked for this change, and who can let it through alone, by a touch.",
+            description="The Reviewer who requested this change, if they may confirm it themselves with a confirming key.",
         ),
     ] = ""
     message: Annotated[
@@ -304,15 +327,17 @@ CHANGE_REQUEST = Kind(
     kind="ChangeRequest",
     plural="changerequests",
     short="chreq",
-    description="A change that Countersign refused, and for which people can sign. Only the webhook creates it, when it refuses.",
+    description="A change that requires approval. Countersign's webhook creates the ChangeRequest when it denies the change. Once reviewers have approved it, the requester retries.",
     spec=ChangeRequestSpec,
     status=ChangeRequestStatus,
     spec_extra=IMMUTABLE,
     selectable=(".status.outcome", ".spec.target.name", ".spec.requester.username"),
     columns=(
         Column("Outcome", ".status.outcome", "The state."),
-        Column("Signed", ".status.signed", "How many of the required people have signed, and who."),
-        Column("Operation", ".spec.operation", "What was asked for.", wide=True),
+        Column(
+            "Signed", ".status.signed", "How many of the required reviewers have approved, and who."
+        ),
+        Column("Operation", ".spec.operation", "The requested operation.", wide=True),
         Column("Resource", ".spec.target.resource", "The kind of its target."),
         Column("Namespace", ".spec.target.namespace", "The target's namespace."),
         Column("Target", ".spec.target.name", "The target's name."),
@@ -320,10 +345,16 @@ CHANGE_REQUEST = Kind(
             "Volumes", ".spec.losses.volumes", "How many volumes would be deleted.", type="integer"
         ),
         Column("Requester", ".spec.requester.username", "Who asked."),
-        Column("Sponsors", ".spec.requester.sponsors", "Who runs the agent, and cannot sign."),
-        Column("Expires", ".spec.expiresAt", "Until when signatures count."),
         Column(
-            "Round", ".spec.round", "How often the same was asked for.", type="integer", wide=True
+            "Sponsors", ".spec.requester.sponsors", "Who runs the agent, and so cannot approve."
+        ),
+        Column("Expires", ".spec.expiresAt", "When the request expires."),
+        Column(
+            "Round",
+            ".spec.round",
+            "How often this change has been requested.",
+            type="integer",
+            wide=True,
         ),
         Column("Message", ".status.message", "The state in one sentence.", wide=True),
         AGE,
