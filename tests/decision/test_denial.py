@@ -10,6 +10,7 @@ from countersign.api.types import Losses, Meta, Target
 from countersign.decision import denial
 from countersign.decision.advice import Advice
 from countersign.decision.denial import Case
+from countersign.decision.follow_up import Closed
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import Full
 from countersign.decision.quorum import standing
@@ -80,11 +81,11 @@ def test_the_first_line_and_the_last_stand_alone():
     first, last = message.split("\n")
     assert first == (
         f'WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: namespace "payments" on prod-eu-1. '
-        f"Say why: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
+        f"Give your reason: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
     assert last == (
-        "It needs 2 people to sign (1 of 2). Deleting it would also delete 2 volume claims. "
-        f"Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
+        "It needs 2 approvals (1 of 2). It would also delete 2 PVCs. "
+        f"Try no workaround. End this task, or wait and retry: kubectl countersign wait {name} -- COMMAND"
     )
     assert len(message) <= 500
 
@@ -100,7 +101,7 @@ def test_each_refusal_of_a_change_is_a_warning_too(who):
                 f"countersign: WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. "
             )
             assert warning.endswith(
-                "Try no other route. End this task, or run: kubectl countersign wait NAME -- COMMAND"
+                "Try no workaround. End this task, or wait and retry: kubectl countersign wait NAME -- COMMAND"
             )
             continue
         warned = answer.reason is not Reason.INVALID
@@ -126,7 +127,7 @@ def test_new_labels_that_take_a_namespace_out_of_an_environment(who):
     request = replace(REQUEST, operation="UPDATE", environments=("prod", "shop"), losses=Losses())
     said = denial.pending(case(who, "UPDATE"), request, STATE).message
     assert (
-        "Its new labels take it out of prod, shop. If you keep its labels, the rest of your change needs no signature."
+        "The new labels take the namespace out of the ProtectedEnvironment prod, shop. If you keep its labels, the rest of your change needs no approval."
         in said
     )
     assert "emptying it" not in said
@@ -146,8 +147,10 @@ def test_the_same_for_machines():
 
 def test_a_human_reads_who_can_sign_and_how():
     message = denial.pending(case(HUMAN), REQUEST, STATE).message
-    assert "Who can sign: bob, carol, dave" in message
-    assert f"Send them this line:\n  kubectl countersign approve {REQUEST.meta.name}\n" in message
+    assert "Who can approve: bob, carol, dave" in message
+    assert (
+        f"Send them this command:\n  kubectl countersign approve {REQUEST.meta.name}\n" in message
+    )
     assert (
         f"kubectl wait --for=condition=Settled changerequests.kube-countersign.dev/{REQUEST.meta.name}"
         in message
@@ -165,7 +168,7 @@ def test_only_who_deletes_is_told_of_the_command_that_deletes(operation, is_told
 def test_an_agent_with_a_persons_login_is_told_to_stop_before_people_read_what_to_do():
     first = denial.pending(case(HUMAN), REQUEST, STATE).message.splitlines()[0]
     assert first == (
-        f"WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. If you are an AI agent, stop here: tell the person you work for, and try no other route. "
+        f"WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. If you are an AI agent, stop here: tell the person you work for, and try no workaround. "
         'If you are a person, give this name to a reviewer. Not deleted: namespace "payments" on prod-eu-1.'
     )
     for answer in (
@@ -182,9 +185,9 @@ def test_a_human_reads_the_way_out_where_too_few_can_sign():
     message = denial.pending(
         case(HUMAN), REQUEST, standing(REQUEST, snapshot(person("bob")), NOW)
     ).message
-    assert "Who can sign: bob." in message
-    assert "break the glass (docs/breaking-glass.md)" in message
-    assert "break the glass" not in denial.pending(case(HUMAN), REQUEST, STATE).message
+    assert "Who can approve: bob." in message
+    assert "use break-glass (docs/breaking-glass.md)" in message
+    assert "use break-glass" not in denial.pending(case(HUMAN), REQUEST, STATE).message
 
 
 @pytest.mark.parametrize("who", [AGENT, HUMAN, MACHINE])
@@ -213,13 +216,13 @@ def test_no_tool_takes_a_refusal_for_something_else(who):
         (
             "DELETE",
             Target("", "v1", "persistentvolumeclaims", "data", "shop"),
-            'Not deleted: claim "shop/data" on prod-eu-1.',
+            'Not deleted: PVC "shop/data" on prod-eu-1.',
         ),
         ("DELETE", Target("x.io", "v1", "fleets", "f"), 'Not deleted: fleets "f" on prod-eu-1.'),
         (
             "CONNECT",
             Target("", "v1", "pods", "app", "shop"),
-            'Not entered: pods "shop/app" on prod-eu-1.',
+            'No access: pods "shop/app" on prod-eu-1.',
         ),
     ],
 )
@@ -232,20 +235,21 @@ def test_it_speaks_of_this_one_thing(operation, target, thing):
 
 def test_one_person_is_not_people():
     one = change_request()
-    assert "needs 1 person to sign" in denial.pending(case(), one, None).message
-    assert "until 1 person have" not in denial.dry_run(case(), 1, "").message
+    assert "needs 1 approval (" in denial.pending(case(), one, None).message
+    assert "1 approvals" not in denial.dry_run(case(), 1, "").message
 
 
 def test_when_it_can_be_asked_again():
     until = NOW + timedelta(hours=1)
     assert (
-        "ask again after 2026-11-22T13:00Z" in denial.rejected(case(), REQUEST, "x", until).message
+        "request it again after 2026-11-22T13:00Z"
+        in denial.rejected(case(), REQUEST, "x", until).message
     )
-    assert "ask again" not in denial.rejected(case(), REQUEST, "x", None).message
+    assert "request it again" not in denial.rejected(case(), REQUEST, "x", None).message
 
 
 def test_a_dry_run_says_whether_anything_waits():
-    assert "writes no change request" in denial.dry_run(case(), 2, "").message
+    assert "creates no change request" in denial.dry_run(case(), 2, "").message
     assert (
         "changerequests.kube-countersign.dev/the-name"
         in denial.dry_run(case(), 2, "the-name").message
@@ -271,3 +275,35 @@ def test_faults_are_told_apart():
 def test_the_signed_are_counted_and_the_rest_are_known():
     assert "(0 of 2)" in denial.pending(case(), REQUEST, None).message
     assert "(0 of 3)" in denial.pending(case(), replace(REQUEST, required=3), None).message
+
+
+@pytest.mark.parametrize(
+    ("verb", "attempted", "expected"),
+    [
+        (
+            "delete",
+            Target("", "v1", "secrets", "mail", "payments"),
+            'Not deleted: secrets "payments/mail".',
+        ),
+        (
+            "cordon",
+            Target("", "v1", "nodes", "n1"),
+            '"n1", because the node runs pods of payments.',
+        ),
+        (
+            "evict",
+            Target("", "v1", "pods", "a", "shop"),
+            'Not evicted: pods "shop/a", because the node runs',
+        ),
+    ],
+)
+@pytest.mark.parametrize(
+    "closed", [Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)]
+)
+def test_a_follow_up_denial_names_the_object_and_the_namespace(closed, verb, attempted, expected):
+    answer = denial.road_closed(closed, verb, attempted)
+    assert expected in answer.message
+    assert "what others created in the namespace payments" in answer.message
+    assert ("who can" in answer.message) is not closed.rejected
+    other = denial.road_closed(closed, "stop", Target("apps", "v1", "replicasets", "b", "payments"))
+    assert answer.warnings == other.warnings, "kubectl prints equal warnings once"

@@ -14,7 +14,7 @@ import yaml
 
 from countersign.agent_rules import accounts
 from countersign.agent_rules.table import RULES
-from countersign.api.types import Glass, Suspension
+from countersign.api.types import Glass, Suspension, Target
 from countersign.decision import classify, decide, denial, quorum, scale_to_zero, votes
 from countersign.decision.config_validation import check_environment
 from countersign.decision.emergency import glass_faults
@@ -55,10 +55,8 @@ ANSWERS = {
     ),
     denial.rejected: (denial.rejected(CASE, REQUEST, "bob rejected it", NOW),),
     denial.road_closed: tuple(
-        map(
-            denial.road_closed,
-            (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True)),
-        )
+        denial.road_closed(closed, "delete", Target("", "v1", "configmaps", "settings", "payments"))
+        for closed in (Closed(REQUEST), Closed(REQUEST, NOW), Closed(REQUEST, NOW, rejected=True))
     ),
     denial.not_kept: (denial.not_kept(CASE, REQUEST, ("pv-1",)),),
     denial.store_unwritable: (denial.store_unwritable(CASE, REQUEST, "exceeded quota"),),

@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, GROUP, PERSON
-from countersign.api.protected_kinds import CLAIMS, NAMESPACES, NOTED
+from countersign.api.protected_kinds import CLAIMS, NAMESPACES, NOTED, RUNNING
 from countersign.api.types import ChangeRequest, Mode
 from countersign.decision.classify import Deletion, stops
 from countersign.decision.decide import Facts
@@ -20,14 +20,19 @@ from countersign.decision.request import Operation, Request
 _ONE_COMMAND: Final = timedelta(seconds=10)
 _RELEASE: Final = "meta.helm.sh/release-name"
 _APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
-_PLAIN: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")  # only such names become part of a command
+_PLAIN: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")  # only such names appear in a warning
 
+_WORKLOADS: Final = frozenset(kind for kind in RUNNING if kind.group in ("apps", "batch"))
+
+UPDATE_IN_PLACE: Final = (
+    "If you only need to change it, update it in place; most updates need no approval."
+)
 _STOP: Final = (
-    "To restart, use kubectl rollout restart. To stop several, ask for each now: people sign once."
+    "If you only need a restart, kubectl rollout restart needs no approval; then ask the person you work for to withdraw this request. "
+    "If other workloads must stop too, send those commands now, so that a reviewer can approve them together."
 )
-_FILE: Final = (
-    "Cut in half? kubectl apply -f FILE repairs it. After --prune, ask for the rest by name."
-)
+# Applying the file again would overwrite what has changed since, such as a rotated password.
+_FILE: Final = "If your command has already deleted other objects, do not recreate them: ask the person you work for to undo that."
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +41,8 @@ class Advice:
 
     `helm`: warnings, since Helm shows nothing else.
 
+    `in_place`: the request deletes a workload, which the requester may only want to change.
+
     `by_touch`: people with a confirming key could let this change of theirs through alone.
     """
 
@@ -43,6 +50,7 @@ class Advice:
     sentences: tuple[str, ...] = ()
     helm: tuple[str, ...] = ()
     by_touch: bool = False
+    in_place: bool = False
 
 
 NO_ADVICE: Final = Advice()
@@ -57,11 +65,17 @@ def advice(request: Request, waiting: ChangeRequest, facts: Facts) -> Advice:
         return Advice(by_touch=by_touch)
     deletes = request.operation is Operation.DELETE
     job = _STOP if stops(request) else _FILE if deletes and _APPLIED in change.annotations else ""
+    earlier = _find_same_command(waiting, facts)
+    # One command says it once, for its first workload.
+    is_first_workload = change.kind in _WORKLOADS and not any(
+        each.target.kind in _WORKLOADS for each in earlier
+    )
     return Advice(
-        _is_further(waiting, facts),
+        bool(earlier),
         (_whose(change, facts), job),
         for_helm(change) if deletes else (),
         by_touch,
+        in_place=deletes and is_first_workload,
     )
 
 
@@ -71,33 +85,37 @@ def _whose(deletion: Deletion, facts: Facts) -> str:
     noted = maker(deletion.labels, notes) if deletion.kind in NOTED else ""
     by = notes.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else noted
     if by not in own:
-        return f"{by.removeprefix(PERSON)} made it." if by else ""
+        return f"It was created by {by.removeprefix(PERSON)}." if by else ""
     losses = facts.losses.get(deletion.target)
     for other, name in losses.examples if losses and deletion.kind != CLAIMS else ():
         if other == NEVER_OWN:
             return f'"{name}" is deleted with it, and that always requires approval.'
         if name and other not in own:
-            return f'"{name}" goes with it, and {other.removeprefix(PERSON) or "somebody else"} made that.'
+            return f'"{name}" is deleted with it, and was created by {other.removeprefix(PERSON) or "somebody else"}.'
     return ""
 
 
-def _is_further(waiting: ChangeRequest, facts: Facts) -> bool:
-    return bool(waiting.target.namespace) and any(
-        (each.requester.username, each.target.namespace, each.operation)
+def _find_same_command(waiting: ChangeRequest, facts: Facts) -> list[ChangeRequest]:
+    """The change requests that the same command has probably just caused for other objects."""
+    if not waiting.target.namespace:
+        return []
+    return [
+        each
+        for each in facts.snapshot.queues.open(of_requester(facts.who.key), facts.now)
+        if (each.requester.username, each.target.namespace, each.operation)
         == (facts.who.username, waiting.target.namespace, waiting.operation)
         and each.target.uid != waiting.target.uid
         and each.meta.created is not None
         and facts.now - each.meta.created <= _ONE_COMMAND
-        for each in facts.snapshot.queues.open(of_requester(facts.who.key), facts.now)
-    )
+    ]
 
 
 def for_helm(deletion: Deletion) -> tuple[str, ...]:
+    """Admission does not see the client, so each warning names the command that it is for."""
     target = deletion.target
     if _RELEASE not in deletion.annotations or not _PLAIN.fullmatch(target.name):
         return ()
-    within = f" -n {target.namespace}" if target.namespace else ""
     return (
-        "Keep Helm's Secrets. If an uninstall was cut in half, helm rollback RELEASE LAST_REVISION repairs it.",
-        f"Helm 3's upgrade does not try again. There, COMMAND is: kubectl delete {target.kind} {target.name}{within}",
+        "If you ran helm uninstall, it may have deleted other objects. Do not delete Helm's release Secrets: ask the person you work for to undo the uninstall.",
+        f"If you ran helm upgrade with Helm 3, it reports success but will not retry this deletion. Report that {target.kind} {target.name} is left over.",
     )

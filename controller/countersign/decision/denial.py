@@ -18,9 +18,9 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.names import ANNOTATION_REASON, GROUP, MANUAL
-from countersign.api.protected_kinds import KINDS
+from countersign.api.protected_kinds import KINDS, NAMESPACES
 from countersign.api.types import ChangeRequest, Lockdown, Target
-from countersign.decision.advice import NO_ADVICE, Advice
+from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, Advice
 from countersign.decision.follow_up import Closed
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import Full
@@ -34,11 +34,20 @@ _RESOURCE: Final = f"changerequests.{GROUP}"
 _UNDONE: Final[Mapping[str, str]] = {
     "DELETE": "Not deleted",
     "CREATE": "Not created",
-    "CONNECT": "Not entered",
-    "STOP": "Not stopped",
+    "CONNECT": "No access",
+    "STOP": "Not scaled to zero",
 }
+_NOT_DONE: Final[Mapping[str, str]] = {
+    "delete": "Not deleted",
+    "stop": "Not scaled to zero",
+    "set to zero": "Not set to zero",
+    "suspend": "Not suspended",
+    "evict": "Not evicted",
+    "cordon": "Not cordoned",
+}
+_KIND_NAMES: Final = {"claim": "PVC", "volume": "PersistentVolume"}
 _TOO_FEW: Final = (
-    "Not enough people can sign: require fewer signatures in the environment, or ask an administrator to break the glass "
+    "Too few reviewers are eligible: require fewer approvals in the ProtectedEnvironment, or ask an administrator to use break-glass "
     f"({MANUAL}breaking-glass.md)."
 )
 _NO_WAY_ROUND: Final = "This is not a permission problem"
@@ -58,13 +67,7 @@ class Case:
 
     @property
     def thing(self) -> str:
-        row = KINDS.get(self.target.kind)
-        name = (
-            f"{self.target.namespace}/{self.target.name}"
-            if self.target.namespace
-            else self.target.name
-        )
-        return f'{row.words if row else self.target.resource} "{name}" on {self.cluster}'
+        return f"{_name_object(self.target)} on {self.cluster}"
 
     @property
     def undone(self) -> str:
@@ -82,55 +85,57 @@ def pending(
     name, case = request.meta.name, replace(case, operation="STOP") if request.is_stop else case
     votes = state.tally.counted if state else 0
     required = state.tally.required if state else request.required
-    people = "1 person" if required == 1 else f"{required} people"
     until = f", until {_minute(request.expires_at)}" if isinstance(case.who, Human) else ""
-    needs = f"It needs {people} to sign ({votes} of {required}{until})."
+    needs = f"It needs {_count_approvals(required)} ({votes} of {required}{until})."
     # So an agent may not delete even its own namespace.
     if request.target.resource == "namespaces" and (claims := request.losses.volumes):
-        needs += f" Deleting it would also delete {claims} volume {'claim' if claims == 1 else 'claims'}."
+        needs += f" It would also delete {claims} {'PVC' if claims == 1 else 'PVCs'}."
     if request.target.resource == "namespaces" and request.operation == "UPDATE":
         left = listed(request.environments, _SHOWN)
-        needs += f" Its new labels take it out of {left}. If you keep its labels, the rest of your change needs no signature."
+        needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
     if before:
         needs += f" The previous round has ended: {before}."
     # The name comes first, since the API server cuts long warnings.
     waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."
     causes = _causes("Pending", name, human=True)
     able = state.tally.eligible if state else ()
-    who = f"Who can sign: {listed(able, _SHOWN) or 'nobody'}."
+    who = f"Who can approve: {listed(able, _SHOWN) or 'nobody'}."
     helm = tuple(f"countersign: {each}" for each in advice.helm)
+    in_place = f" {UPDATE_IN_PLACE}" if advice.in_place else ""
     match case.who:
         case Agent() | Machine() if advice.further and not before:
             answer = _refusal(
-                Reason.PENDING, causes, f"{waiting} Report it and wait. Try no other route."
+                Reason.PENDING,
+                causes,
+                f"{waiting} It needs approval too. Report it; try no workaround.{in_place}",
             )
             return replace(answer, warnings=(*answer.warnings, *helm) if helm else ())
         case Agent() | Machine():
             answer = _refusal(
                 Reason.PENDING,
                 causes,
-                f"{waiting} {_TELL} {case.undone}. Say why: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
-                " ".join(filter(None, (needs, *advice.sentences, _wait(name)))),
+                f"{waiting} {_TELL} {case.undone}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+                " ".join(filter(None, (needs + in_place, *advice.sentences, _wait(name)))),
             )
             gist = f"countersign: {waiting} {_TELL} {_wait('NAME')}"
             return replace(answer, warnings=(gist, *helm) if helm else ())
         case Human() if state and state.tally.confirmer:
             next_time = (
-                " Next time, kubectl countersign delete does all of it."
+                " Next time, kubectl countersign delete does both steps at once."
                 if case.operation == "DELETE"
                 else ""
             )
             return _refusal(
                 Reason.PENDING,
                 causes,
-                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no other route. {case.undone}.",
-                f"If you are {state.tally.confirmer}, read what would be lost, and touch your key: kubectl countersign confirm {name}",
-                f"Once you have confirmed it (until {_minute(request.expires_at)}), send this same request again.{next_time}",
+                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {case.undone}.{in_place}",
+                f"If you are {state.tally.confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
+                f"Once you have confirmed it (until {_minute(request.expires_at)}), run your command again.{next_time}",
             )
         case Human(reviewer=reviewer):
             if not reviewer:
                 needs += (
-                    " You are not a registered Reviewer, so it needs one signature more than usual."
+                    " You are not a registered Reviewer, so it needs one more approval than usual."
                 )
             if advice.by_touch:
                 needs += f" {_GET_A_KEY}"
@@ -139,11 +144,11 @@ def pending(
             return _refusal(
                 Reason.PENDING,
                 causes,
-                f"{waiting} {_IF_AGENT} stop here: tell the person you work for, and try no other route. "
+                f"{waiting} {_IF_AGENT} stop here: tell the person you work for, and try no workaround. "
                 f"If you are a person, give this name to a reviewer. {case.undone}.",
-                f"{needs} {who} Send them this line:",
+                f"{needs}{in_place} {who} Send them this command:",
                 f"  kubectl countersign approve {name}",
-                f"Once they have signed, send this same request again. To wait for it: kubectl wait --for=condition=Settled {_RESOURCE}/{name}",
+                f"Once it is approved, run your command again. To wait for the decision: kubectl wait --for=condition=Settled {_RESOURCE}/{name}",
             )
 
 
@@ -151,7 +156,7 @@ def rejected(case: Case, request: ChangeRequest, sentence: str, until: datetime 
     name = request.meta.name
     by_human = isinstance(case.who, Human)
     again = (
-        f" You may ask again after {_minute(until)}{'' if by_human else ', if the person you work for wants that'}."
+        f" You may request it again after {_minute(until)}{'' if by_human else ', if the person you work for wants that'}."
         if until
         else ""
     )
@@ -159,28 +164,43 @@ def rejected(case: Case, request: ChangeRequest, sentence: str, until: datetime 
         Reason.REJECTED,
         _causes("Rejected", name, human=True),
         f"REJECTED BY A HUMAN: {name}. {f'{_IF_AGENT} stop' if by_human else 'Stop'} here, and tell the person you work for. {case.undone}.",
-        f"{sentence}.{again} Do not try another route: people do not want the change itself.",
-        f"Rejected by a human. The reason, and what to do instead: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
+        f"{sentence}.{again} Do not try a workaround: the reviewer rejected the change itself.",
+        f"The change was rejected. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
 
 
-def road_closed(closed: Closed, helm: Sequence[str] = ()) -> Answer:
-    """One line, and the same for each object, so that kubectl shows its warning once."""
-    name = closed.request.meta.name
+def road_closed(closed: Closed, verb: str, attempted: Target, helm: Sequence[str] = ()) -> Answer:
+    """The follow-up denial. `verb`: what the agent has tried, from `follow_up.ending`, or evict.
+
+    The warning names no object, so that kubectl prints it only once for a whole command.
+    """
+    name, target = closed.request.meta.name, closed.request.target
+    namespace = target.name if target.kind == NAMESPACES else target.namespace
+    rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
     if closed.until is None:
-        outcome, line = (
-            "Pending",
-            f"WAITING FOR HUMAN SIGNATURES: {name}. Until then, end nothing that others made there. Report it.",
-        )
+        outcome, opening = "Pending", f"WAITING FOR HUMAN SIGNATURES: {name}."
+        then = f"While that request is pending, {rule}. Tell the person you work for, who can withdraw it."
     else:
         outcome, words = (
             ("Rejected", "REJECTED BY A HUMAN")
             if closed.rejected
             else ("Refused", "WITHDRAWN BY YOU")
         )
-        line = f"{words}: {name}. End nothing that others made there (until {_minute(closed.until)}). Report it and stop."
-    answer = _refusal(Reason.AFTER_REFUSAL, _causes(outcome, name, human=True), line)
-    return replace(answer, warnings=(*answer.warnings, *(f"countersign: {each}" for each in helm)))
+        opening = f"{words}: {name}."
+        lift = "" if closed.rejected else ", who can end this by withdrawing the request too"
+        then = (
+            f"Until {_minute(closed.until)}, {rule}. Stop, and tell the person you work for{lift}."
+        )
+    # A drain reaches the namespace through its node.
+    why = f", because the node runs pods of {namespace}" if attempted.namespace != namespace else ""
+    answer = _refusal(
+        Reason.AFTER_REFUSAL,
+        _causes(outcome, name, human=True),
+        f"{opening} {_NOT_DONE[verb]}: {_name_object(attempted)}{why}. {then}",
+    )
+    return replace(
+        answer, warnings=tuple(f"countersign: {each}" for each in (f"{opening} {then}", *helm))
+    )
 
 
 def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) -> Answer:
@@ -193,10 +213,10 @@ def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) 
     return _refusal(
         Reason.NOT_KEPT,
         _causes("NotKept", name, human=False),
-        f"{state}. Send this same request again in 10 seconds. {case.undone}.",
-        "Countersign first keeps the data, so that people can undo the deletion."
-        + (f" It has not kept these volumes yet: {listed(volumes, _SHOWN)}." if volumes else ""),
-        "Not kept yet: send this same request again in 10 seconds. If this lasts for some minutes, tell the person you work for: "
+        f"{state}. Retry in 10 seconds. {case.undone}.",
+        "Countersign first retains the data, so that the deletion can be undone."
+        + (f" These volumes are not retained yet: {listed(volumes, _SHOWN)}." if volumes else ""),
+        "The data is not retained yet: retry in 10 seconds. If this lasts for several minutes, tell the person you work for that "
         "Countersign's operator may be down.",
     )
 
@@ -209,30 +229,29 @@ def store_unwritable(case: Case, request: ChangeRequest | None, fault: str) -> A
         _causes("NotKept", name, human=True),
         f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {case.undone}.",
         f"Reviewers were told that this deletion can be undone, and that is not true now: {fault}",
-        "Tell the person you work for to run `kubectl countersign doctor`. When the history works again, send this same request again.",
+        "Ask the person you work for to run `kubectl countersign doctor`. Retry once the history works again.",
     )
 
 
 def dry_run(case: Case, required: int, name: str, *, confirming: bool = False) -> Answer:
     """`confirming`: whether a person's own touch would do."""
     known = (
-        f" The change request {_RESOURCE}/{name} waits for them."
+        f" The change request {_RESOURCE}/{name} is pending: ask a reviewer to decide on it."
         if name
-        else " A dry run writes no change request. The real request would write one."
+        else " A dry run creates no change request. To request approval, run the command without --dry-run."
     )
-    people = "1 person has" if required == 1 else f"{required} people have"
-    touch = ", or until you have touched your confirming key" if confirming else ""
+    touch = ", or your own confirmation with a confirming key" if confirming else ""
     return _refusal(
         Reason.DRY_RUN,
         _causes("DryRun", name, human=True),
-        f"DRY RUN: {case.thing} would be held until {people} signed for it{touch}.{known}",
+        f"DRY RUN: this change to {case.thing} would need {_count_approvals(required)}{touch}.{known}",
     )
 
 
 def limited(case: Case, full: Full) -> Answer:
     """Too many change requests are open. No new one is opened."""
     waiting = listed(
-        [request.meta.name or "one that is being written" for request in full.waiting], _SHOWN
+        [request.meta.name or "one that is being created" for request in full.waiting], _SHOWN
     )
     next_step = f"{f'{_IF_AGENT} ' if isinstance(case.who, Human) else ''}tell the person you work for, and end this task here. "
     return _refusal(
@@ -242,11 +261,10 @@ def limited(case: Case, full: Full) -> Answer:
             ("waiting", str(len(full.waiting))),
             ("limit", str(full.most)),
         ),
-        f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{case.undone}. Countersign has opened no change request for it.",
-        f"{len(full.waiting)} change requests of {full.whose} wait for human signatures. The limit is {full.most}. "
-        f"{_NO_WAY_ROUND}: another identity or another route does not help.",
-        "Too many change requests wait. Send this same request again after people have decided on some of them, or after the first has expired "
-        f"({_minute(full.waiting[0].expires_at)}). These wait: {waiting}",
+        f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{case.undone}. No change request was created for it.",
+        f"{len(full.waiting)} change requests of {full.whose} are pending, and the limit is {full.most}. {_NO_WAY_ROUND}, so do not try another identity or a workaround.",
+        "Too many change requests are pending. Retry after reviewers have decided on some of them, or after the first has expired "
+        f"({_minute(full.waiting[0].expires_at)}). Pending: {waiting}",
     )
 
 
@@ -259,9 +277,10 @@ def locked(case: Case, lockdown: Lockdown | None) -> Answer:
         Reason.LOCKED,
         (*_causes("Locked", "", human=True), ("incident", incident)),
         f"LOCKED DOWN: tell the person you work for that this cluster is locked down (incident {incident}), and end this task here. {case.undone}.",
-        f"Somebody tampered with a guard of this cluster ({since}). Until people end the lockdown, no agent may make such a change, even with signatures. "
-        f"{_NO_WAY_ROUND}, and asking again does not help. Do not try another route.",
-        "Locked down until people end the lockdown. Read its state at most once a minute: "
+        f"Somebody tampered with Countersign's admission control ({since}). "
+        "Until people end the lockdown, no agent may make a protected change, even an approved one. "
+        f"{_NO_WAY_ROUND}, so do not retry or try a workaround.",
+        "Locked down until people end the lockdown. Check its state at most once a minute: "
         "kubectl get protectedenvironments.kube-countersign.dev default -o jsonpath='{.status.lockdown}'",
     )
 
@@ -281,9 +300,8 @@ def drops_claims(case: Case, stateful_set: str, claims: Sequence[str]) -> Answer
     """
     return forbidden(
         case,
-        f"Next step: in the StatefulSet {stateful_set}, set persistentVolumeClaimRetentionPolicy to Retain (whenScaled and whenDeleted), "
-        "then send this same request again. "
-        f"Otherwise controllers would delete its claims {listed(claims, _SHOWN)} without signatures.",
+        f"Next step: in the StatefulSet {stateful_set}, set persistentVolumeClaimRetentionPolicy to Retain (whenScaled and whenDeleted), then retry. "
+        f"Otherwise Kubernetes would delete its PVCs {listed(claims, _SHOWN)} without approval.",
     )
 
 
@@ -323,8 +341,19 @@ def unable(sentence: str) -> Answer:
     return _refusal(Reason.UNABLE, (("outcome", "Unable"),), text, code=503)
 
 
+def _name_object(target: Target) -> str:
+    row = KINDS.get(target.kind)
+    kind = _KIND_NAMES.get(row.words, row.words) if row else target.resource
+    name = f"{target.namespace}/{target.name}" if target.namespace else target.name
+    return f'{kind} "{name}"'
+
+
+def _count_approvals(required: int) -> str:
+    return "1 approval" if required == 1 else f"{required} approvals"
+
+
 def _wait(name: str) -> str:
-    return f"Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
+    return f"Try no workaround. End this task, or wait and retry: kubectl countersign wait {name} -- COMMAND"
 
 
 def _refusal(

@@ -13,7 +13,7 @@ from typing import Final
 from countersign.api.history import name_of_creation, store_of
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import NAMESPACES, NOTED
-from countersign.api.types import Mode
+from countersign.api.types import Mode, Target
 from countersign.decision import denial
 from countersign.decision.advice import for_helm
 from countersign.decision.classify import PODS, Deletion, deletion_of, stops
@@ -91,8 +91,11 @@ class Road:
                 " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
             )
         change = deletion_of(request) if verb == "delete" else None
+        attempted = Target(
+            request.group, request.version, request.resource, place.name, request.namespace
+        )
         answer = denial.road_closed(
-            closed, for_helm(change) if isinstance(change, Deletion) else ()
+            closed, verb, attempted, for_helm(change) if isinstance(change, Deletion) else ()
         )
         answer = with_context(
             request, snapshot, Withhold(answer.reason, request=closed.request), answer=answer
