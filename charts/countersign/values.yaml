@@ -1,14 +1,14 @@
 # Values of the Countersign chart. Only the image is needed: the defaults protect every namespace from the agents that you register.
 # The pages named here (docs/…) are the manual's, at the chart's home.
 
-# The cluster's name for people, such as prod-eu-1. Reviewers read it in what they sign.
+# The cluster's display name, such as prod-eu-1. Reviewers see it in every change request.
 clusterName: ""
 
-# The image of both processes (docs/install.md).
+# The container image of all components (docs/install.md).
 image:
-  # Your own, such as registry.example.com/countersign. A released chart names its image here, with its digest.
+  # Your image, such as registry.example.com/countersign. A released chart sets its own image here, with its digest.
   repository: ""
-  # "" is the chart's appVersion. Give each build a new tag: nodes that have a tag do not pull it again.
+  # "" uses the chart's appVersion. Give each build a new tag, because nodes do not pull a tag that they already have.
   tag: ""
   # Overrides the tag.
   digest: ""
@@ -21,228 +21,238 @@ imagePullSecrets: []
 # Labels for everything that the chart creates.
 commonLabels: {}
 
-# hardened also keeps agents from emptying protected namespaces, which hinders some of their work (docs/profiles.md).
+# standard or hardened. hardened also stops agents from emptying protected namespaces, which blocks some ordinary work (docs/profiles.md).
 profile: standard
 
-# Whether the API server blocks agents' writes to admission policies (docs/profiles.md). profile: only in hardened.
+# Whether a FlowSchema blocks agents' writes to admission policies. The value "profile" enables it only in the hardened profile (docs/profiles.md).
 policyJail: profile
 
-# After tampering with a guard, refuse agents all guarded changes until a second human signs (docs/breaking-glass.md).
+# If somebody tampers with Countersign's admission policies or webhook configuration, deny all protected changes by agents until people end the
+# lockdown (docs/breaking-glass.md).
 lockdownAfterTampering: false
 
-# Gives Countersign's namespace webhook entries of its own, for the upgrade check of DigitalOcean (docs/clusters.md).
+# Creates separate webhook entries for Countersign's own namespace. DigitalOcean's upgrade check requires this (docs/clusters.md).
 splitWebhooks: false
 
-# How long in advance people must announce an hour without signatures (docs/breaking-glass.md).
+# How long in advance break-glass must be announced. During break-glass, people need no approval for one hour (docs/breaking-glass.md).
 glassAhead: 5m
 
-# Keeps what agents delete and change, so that people can undo it (docs/undo.md).
+# Records the previous version of what agents delete or change, so that people can undo it (docs/undo.md).
 history:
-  # Without it, only volumes and their claims come back.
+  # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
-  # The most room that it takes in etcd, in MiB.
+  # The history's size limit in etcd, in MiB.
   sizeMiB: 128
-  # Also keeps the contents of Secrets, in Secrets. Without them, agents need a signature to delete or empty others' Secrets.
+  # Whether to copy deleted and changed Secrets into the history namespace. If false, agents need approval to delete or empty Secrets that they did
+  # not create.
   secrets: true
 
-# Denies agents what admission never sees, such as impersonation. You must be able to configure the API server (docs/authorizer.md).
+# An authorization webhook that denies agents what admission control cannot see, such as impersonation. You must be able to configure the API server
+# (docs/authorizer.md).
 authorizer:
-  # Also writes the API server's two files into the ConfigMap countersign-authorizer.
+  # Enables the authorizer, and writes the API server's two configuration files into the ConfigMap countersign-authorizer.
   enabled: false
-  # A fixed address for the webhook's Service. Without one, copy the files again after a reinstallation.
+  # A fixed IP address for the webhook's Service. Without one, you must copy the files again after a reinstallation.
   clusterIP: ""
-  # Where the files are on the API server's host.
+  # The directory on the API server's host to which you copy the files.
   folder: /etc/kubernetes/countersign
 
-# Keeps everybody from changing or deleting Countersign's guards, by a policy in a file on the API server's host (docs/static-manifest.md).
+# A policy file for the API server's host that stops everybody from changing or deleting Countersign's admission policies and webhook configuration
+# (docs/static-manifest.md).
 staticManifest:
-  # Writes the two files for that host into the ConfigMap countersign-static-manifest.
+  # Writes the two files for the API server's host into the ConfigMap countersign-static-manifest.
   enabled: false
-  # Where the files are on that host. Keep no other YAML there.
+  # The directory on the API server's host to which you copy the files. It must contain no other YAML.
   folder: /etc/kubernetes/countersign-policies
 
-# How long people can sign a change request.
+# For how long reviewers can approve a change request.
 requestTTL: 24h
-# How long the same change is refused after a rejection.
+# For how long after a rejection the same change cannot be requested again.
 coolOff: 1h
-# How long to keep ended change requests and their approvals.
+# For how long ended ChangeRequests and their Approvals are retained.
 keepEnded: 7d
-# How many change requests of one requester may wait. One signature can cover 100 of them.
+# The maximum number of pending change requests per requester. A reviewer can approve up to 100 at once.
 maxOpenRequests: 100
-# The webhook answers only API servers with this client certificate. Configure them first, or all guarded requests are refused
-# (docs/webhook-hardening.md).
+# Makes the webhook require a client certificate. Configure your API servers first, or all protected changes are denied (docs/webhook-hardening.md).
 apiServerClient:
-  # The certificate's CA, as PEM. "" demands no certificate.
+  # The CA of the client certificate, as PEM. "" requires no certificate.
   ca: ""
-  # Its common name. Required with a CA.
+  # The accepted common names of the client certificate. Required if a CA is set.
   commonNames: []
-# false: cert-manager or you fill the Secret countersign-webhook-tls (docs/certificates.md).
+# Whether the operator issues the webhook's certificate. If false, you or cert-manager must fill the Secret countersign-webhook-tls
+# (docs/certificates.md).
 ownCertificate: true
-# By default, everybody reaches the ports of Countersign's pods.
+# Restricts the traffic of Countersign's pods. By default, any source can reach their ports.
 networkPolicy:
   # Whether to create NetworkPolicies.
   enabled: true
-  # Addresses (CIDR) of your API servers, which alone may then reach the webhook. If one is missing, its guarded requests are refused.
+  # The addresses (CIDR) of your API servers. If set, only they can reach the webhook, and an unlisted API server denies all protected changes.
   from: []
-  # Who may read metrics, as NetworkPolicy peers. [] is everybody, for the webhook only `from`.
+  # The NetworkPolicy peers that may scrape metrics. [] allows all, except that `from` also restricts the webhook's metrics.
   metricsFrom: []
-  # Addresses (CIDR) to which Countersign's pods may connect, besides DNS: those behind the Service `kubernetes`, and of your mail server or
-  # proxy for notifications. [] is everywhere.
+  # The addresses (CIDR) to which Countersign's pods may connect, besides DNS: the endpoints of the Service `kubernetes`, and your mail server or
+  # proxy for notifications. [] allows all.
   apiServer: []
-# If the webhook has not heard from the API server for this long, it refuses all guarded requests.
+# If the webhook's watches receive nothing from the API server for this long, it denies all protected changes.
 staleAfter: 60s
-# More kinds whose objects may own namespaces, such as example.com/Tenant.
+# Additional kinds that a namespace's ownerReferences may name, such as example.com/Tenant.
 namespaceOwners: []
-# What the processes write to stderr.
+# The level of the diagnostic log on stderr.
 logLevel: info
 
-# The process that answers the API server.
+# The admission webhook, which allows or denies requests.
 webhook:
-  # With one replica, each restart refuses guarded requests for a moment.
+  # The number of pods. With only one, protected changes are denied during each restart.
   replicas: 2
-  # Needs a metrics server.
+  # Horizontal autoscaling, which needs a metrics server.
   autoscaling:
-    # A HorizontalPodAutoscaler instead of `replicas`. Few clusters need it.
+    # Uses a HorizontalPodAutoscaler instead of `replicas`. Few clusters need it.
     enabled: false
-    # The fewest replicas.
+    # The minimum number of pods.
     minReplicas: 2
-    # The most replicas.
+    # The maximum number of pods.
     maxReplicas: 5
-    # Percent of the requested CPU.
+    # The target CPU usage, in percent of the requested CPU.
     targetCPUUtilizationPercentage: 70
-  # Enough for some ten thousand namespaces (docs/operations.md). A CPU limit would delay the API server.
+  # The defaults suffice for about ten thousand namespaces (docs/operations.md). Set no CPU limit, because throttling would delay the API server.
   resources:
     requests: {cpu: 100m, memory: 96Mi}
     limits: {memory: 256Mi}
-  # The pods' port (docs/clusters.md).
+  # The port on which the webhook's pods listen (docs/clusters.md).
   port: 8443
-  # Uses the nodes' network, if the API server reaches no pods (docs/clusters.md).
+  # Uses the nodes' network. Enable it if the API server cannot reach pod addresses (docs/clusters.md).
   hostNetwork: false
-  # This one keeps agents' pods from displacing Countersign's.
+  # The pods' PriorityClass. The default stops agents' pods from preempting them.
   priorityClassName: system-cluster-critical
-  # Labels of nodes. Only Linux nodes are ever chosen.
+  # The pods' nodeSelector. They always run on Linux nodes.
   nodeSelector: {}
-  # For tainted nodes.
+  # The pods' tolerations.
   tolerations: []
-  # Added to the chart's own, which spreads pods over nodes. Yours wins where both say something.
+  # Merged over the chart's own affinity, which spreads the pods across nodes.
   affinity: {}
-  # These keep Istio away.
+  # Labels for the pods. The defaults disable Istio injection.
   podLabels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none}
-  # This one keeps Linkerd away. Other meshes: docs/clusters.md.
+  # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/clusters.md.
   podAnnotations: {linkerd.io/inject: disabled}
 
-# The process that maintains guards, labels, status and certificates.
+# The operator, which maintains admission policies, the webhook configuration, labels, status and certificates.
 operator:
-  # One leads, the others wait.
+  # The number of pods. One is the leader, and the others stand by.
   replicas: 2
-  # As for the webhook.
+  # The pods' resource requests and limits.
   resources:
     requests: {cpu: 50m, memory: 96Mi}
     limits: {memory: 256Mi}
-  # As for the webhook.
+  # The pods' PriorityClass. The default stops agents' pods from preempting them.
   priorityClassName: system-cluster-critical
-  # As for the webhook.
+  # The pods' nodeSelector. They always run on Linux nodes.
   nodeSelector: {}
-  # As for the webhook.
+  # The pods' tolerations.
   tolerations: []
-  # As for the webhook.
+  # Merged over the chart's own affinity, which spreads the pods across nodes.
   affinity: {}
-  # As for the webhook.
+  # Labels for the pods. The defaults disable Istio injection.
   podLabels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none}
-  # As for the webhook.
+  # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/clusters.md.
   podAnnotations: {linkerd.io/inject: disabled}
-  # More environment variables, such as HTTPS_PROXY for notifications (docs/notifications.md).
+  # Additional environment variables, such as HTTPS_PROXY for notifications (docs/notifications.md).
   extraEnv: []
 
-# A page on which reviewers read change requests, and sign them with a passkey, also on a phone (docs/page.md).
+# The web UI, in which reviewers read change requests and approve them with a passkey (docs/page.md).
 page:
-  # Its host name, such as countersign.example.com. "" runs no page. You bring TLS and the way in. Passkeys are made for this name, and for no other.
+  # The web UI's host name, such as countersign.example.com. "" disables the web UI. You provide the Ingress and TLS. Passkeys work only for this
+  # name.
   host: ""
-  # How long people can register a passkey for. It needs no login to the cluster, so it must expire.
+  # The maximum lifetime of a passkey's registration. A passkey works without cluster credentials, so it must expire.
   keysLast: 90d
-  # People who cannot reach the page sign at a terminal.
+  # The number of pods. While the web UI is down, reviewers can still approve in a terminal.
   replicas: 2
-  # As for the webhook.
+  # The pods' resource requests and limits.
   resources:
     requests: {cpu: 10m, memory: 96Mi}
     limits: {memory: 256Mi}
-  # None: what the page does can wait.
+  # The pods' PriorityClass. The default is none, because protection does not depend on the web UI.
   priorityClassName: ""
-  # As for the webhook.
+  # The pods' nodeSelector. They always run on Linux nodes.
   nodeSelector: {}
-  # As for the webhook.
+  # The pods' tolerations.
   tolerations: []
-  # As for the webhook.
+  # Merged over the chart's own affinity, which spreads the pods across nodes.
   affinity: {}
-  # More labels for its pods.
+  # Additional labels for the pods.
   podLabels: {}
-  # More annotations for its pods.
+  # Additional annotations for the pods.
   podAnnotations: {}
 
-# PodMonitors for both processes.
+# PodMonitors for the webhook and the operator.
 podMonitor:
-  # Needs the Prometheus operator.
+  # Whether to create the PodMonitors. This needs the Prometheus operator.
   enabled: false
-  # By which your Prometheus finds them: {release: kube-prometheus-stack}.
+  # The labels by which your Prometheus selects PodMonitors, such as {release: kube-prometheus-stack}.
   labels: {}
   # The scrape interval.
   interval: 30s
-  # How Prometheus trusts the webhook. {} uses the Secret countersign-webhook-tls.
+  # How Prometheus verifies the webhook's certificate. {} uses the Secret countersign-webhook-tls.
   tlsConfig: {}
 # The alerts of docs/operations.md, as a PrometheusRule.
 prometheusRule:
-  # Needs the Prometheus operator.
+  # Whether to create the PrometheusRule. This needs the Prometheus operator.
   enabled: false
-  # By which your Prometheus finds it.
+  # The labels by which your Prometheus selects PrometheusRules.
   labels: {}
-  # The alerts bring the PodMonitors with them, unless you scrape both processes yourself.
+  # Set it to true if you scrape the webhook and the operator yourself. Otherwise, enabling the alerts also creates the PodMonitors.
   ownScraping: false
-  # The web address of your copy of docs/, for each alert's runbook_url. A released chart knows its own.
+  # The URL of your copy of docs/, for each alert's runbook_url. A released chart does not need it.
   docsUrl: ""
 
-# The ProtectedEnvironment `default`. Other environments can only add to it.
+# The ProtectedEnvironment `default`. Other environments can add protection, but never remove it.
 default:
-  # Audit allows what Enforce would refuse, and records it (docs/trying.md).
+  # Enforce denies protected changes until they are approved. Audit allows and records them, but the agent rules that protect data and Countersign
+  # itself still deny (docs/trying.md).
   mode: Enforce
-  # Who needs signatures. People: agents and humans. Everyone: also ServiceAccounts, but never built-in controllers.
+  # Whose changes require approval. Agents: only registered agents. People: also humans. Everyone: also ServiceAccounts, but never built-in
+  # controllers.
   protectFrom: Agents
-  # Selects namespaces by label. {} is all.
+  # Selects the protected namespaces by label. {} selects all.
   selector: {}
-  # Excluded namespaces. In kube-system, kube-public and kube-node-lease only agents are ever held back.
+  # Namespaces that are not protected. In kube-system, kube-public and kube-node-lease, only agents ever need approval.
   exclude: []
-  # Who needs no signatures: [{kind: ServiceAccount, namespace: flux-system, name: kustomize-controller}]. They may also register Reviewers.
+  # Identities that need no approval, even to register Reviewers: [{kind: ServiceAccount, namespace: flux-system, name: kustomize-controller}].
   except: []
-  # Exceptions for well-known deployers and storage drivers (docs/trying.md). Ignored under Agents.
+  # Exempts well-known deployers and storage drivers (docs/trying.md). Ignored while protectFrom is Agents.
   presets: []
-  # Everything: also what runs in the namespaces, and what makes it reachable. Data: only namespaces, and what holds or owns data.
+  # Which deletions require approval. Data: namespaces, and objects that hold or own data. Everything: also workloads, Services, Ingresses and
+  # Gateways.
   protect: Everything
-  # How long people and agents may delete what they created themselves, while nobody else's work goes with it. "" is never.
+  # For how long people and agents may delete what they created without approval, unless that also deletes somebody else's objects. "" means never.
   ownWork: 24h
-  # Under People and Everyone: whether people let their own changes through by touching a key, in place of signatures (docs/how-to.md).
+  # Whether people may confirm their own changes by touching a key, instead of asking a reviewer. Needs protectFrom People or Everyone
+  # (docs/how-to.md).
   peopleConfirm: false
-  # How long agents' changes and what people sign away are kept, so that kubectl countersign undo can bring them back. 0s keeps nothing.
+  # For how long kubectl countersign undo can restore agents' changes and approved deletions. 0s retains nothing.
   keepDeleted: 168h
-  # Who must sign.
+  # Who must approve.
   approvals:
-    # How many people.
+    # How many reviewers must approve.
     required: 1
-    # Only members of these teams. [] is every Reviewer.
+    # Only members of these teams may approve. [] allows all Reviewers.
     teams: []
-    # Only keys that somebody touches (FIDO2).
+    # Accepts only hardware keys (FIDO2) that need a touch.
     hardwareKeysOnly: false
-    # How long an approved change can be made.
+    # For how long after approval the change can be made.
     useWithin: 1h
-  # More guarded kinds, which the webhook must be able to read (docs/how-to.md).
+  # Additional kinds whose deletion requires approval. The webhook needs permission to read them (docs/how-to.md).
   resources: []
-  # Closed: registering a Reviewer needs signatures, for good. "": the operator closes it after the first approved change, once there are enough reviewers.
+  # Closed makes registering a Reviewer require approval, permanently. With "", the operator closes registration after the first approved change, once
+  # there are enough reviewers.
   registration: ""
 
-# A second environment in Audit mode. It records whom a stricter default.protectFrom would stop (docs/trying.md).
+# A second ProtectedEnvironment in Audit mode. It records whom a stricter default.protectFrom would deny (docs/trying.md).
 trial:
-  # "" creates none. Agents: who would be held by protect: Everything, while default.protect is Data.
+  # The protectFrom to try; "" creates no trial. While default.protect is Data, Agents records what protect: Everything would deny.
   protectFrom: ""
 
-# For clusters without nodes: both processes run elsewhere, with the credentials of the chart's ServiceAccounts.
+# For clusters without nodes: you run the webhook and the operator elsewhere, with the credentials of the chart's ServiceAccounts.
 outOfCluster:
-  # How the API server reaches the webhook (https://HOST:PORT/validate). "" runs both in the cluster.
+  # The URL at which the API server reaches the webhook (https://HOST:PORT/validate). "" runs all components in the cluster.
   url: ""

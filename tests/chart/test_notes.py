@@ -21,9 +21,9 @@ def test_commands_come_next_that_register_two_reviewers(
     notes = chart.notes()
     first, *rest = notes.splitlines()
     assert first.startswith(
-        "Countersign 0.1.0 is installed on prod-eu-1. Once `doctor` has proven it, agents that you register"
+        "Countersign 0.1.0 is installed on prod-eu-1. Once `doctor` passes, a registered agent's deletion"
     )
-    assert "until a second human has signed" in first
+    assert "requires a reviewer's approval" in first
     commands = [
         shlex.split(line, comments=True)
         for line in rest
@@ -83,8 +83,8 @@ def test_an_upgrade_tells_that_nodes_keep_what_they_have(
         [*command, *values], capture_output=True, text=True, check=True, env={"HOME": str(tmp_path)}
     )
     notes = yaml.safe_load(shown.stdout)["notes"]
-    assert "Is it in force, and what is open?" in notes
-    assert ("If you built that anew, it needs a new tag" in notes) is told
+    assert "Check that protection works after this upgrade" in notes
+    assert ("If you rebuilt that image, give it a new tag" in notes) is told
     assert (f"Its pods run {IMAGE}:0.1.0." in notes) is told
 
 
@@ -105,10 +105,10 @@ def test_a_cluster_without_a_name_is_told_how_to_get_one(
 
 
 def test_where_others_live_it_says_what_agents_lose(chart: Chart) -> None:
-    assert "Agents write nothing in the namespace default from now on" in chart.notes(
+    assert "Agents can no longer change anything in the namespace default" in chart.notes(
         namespace="default"
     )
-    assert "Agents write nothing" not in chart.notes()
+    assert "Agents can no longer change" not in chart.notes()
 
 
 def test_it_says_when_prometheus_does_not_reach_the_webhook(chart: Chart) -> None:
@@ -141,6 +141,29 @@ def test_it_says_when_no_network_policy_protects_the_port(chart: Chart) -> None:
 
 def test_audit_promises_no_refusal(chart: Chart) -> None:
     notes = chart.notes({**NAMED, "default": {"mode": "Audit"}})
-    assert "until a second human" not in notes
-    assert "recorded, not refused" in notes
+    assert "requires a reviewer's approval" not in notes
+    assert "recorded, not denied" in notes
     assert "default.mode=Enforce" in notes
+
+
+@pytest.mark.parametrize(
+    ("history", "is_told"), [({}, True), ({"secrets": False}, False), ({"enabled": False}, False)]
+)
+def test_the_notes_say_that_secrets_are_copied_only_if_they_are(
+    chart: Chart, history: dict[str, bool], is_told: bool
+) -> None:
+    notes = chart.notes({**NAMED, "history": history}, namespace="guard")
+    assert ("into the namespace guard-history" in notes) is is_told
+    assert ("--set history.secrets=false" in notes) is is_told
+
+
+def test_the_restricted_example_copies_no_secrets(chart: Chart) -> None:
+    values = {**NAMED, **yaml.safe_load((CHART / "examples/restricted.yaml").read_text())}
+    assert "copies the Secrets" not in chart.notes(values)
+    for name in ("countersign-webhook", "countersign-operator"):
+        [container] = chart.find("Deployment", name, values)["spec"]["template"]["spec"][
+            "containers"
+        ]
+        settings = {each["name"]: each.get("value") for each in container["env"]}
+        assert settings["COUNTERSIGN_HISTORY_SECRETS"] == "false"
+        assert settings["COUNTERSIGN_PROFILE"] == "hardened"

@@ -159,13 +159,13 @@ def test_labels_that_others_go_by_are_refused(chart: Chart) -> None:
         (INSIDE, [
             "networkPolicy.from: no NetworkPolicy", "apiServerClient.commonNames does nothing without apiServerClient.ca",
             "staticManifest.folder is also authorizer.folder (/etc/kubernetes/countersign)",
-            "webhook.port: 10250 is the kubelet's", "minReplicas (6) is more than maxReplicas (3)",
-            "ServiceAccount ci needs its namespace", "the User root has no namespace", "In of the label a needs values",
-            "Exists of the label b takes no values", "the kubelets delete pods themselves", "Add countersign to default.exclude",
+            "webhook.port: the kubelet uses 10250", "minReplicas (6) is more than maxReplicas (3)",
+            "ServiceAccount ci needs its namespace", "the User root cannot have a namespace", "In of the label a needs values",
+            "Exists of the label b takes no values", "kubelets could then never finish deleting a pod", "Add countersign to default.exclude",
         ]),
         (OUTSIDE, [
-            "networkPolicy.apiServer: there is nothing", "apiServerClient.ca needs apiServerClient.commonNames",
-            "authorizer.clusterIP: there is no Service", "webhook.autoscaling.enabled is about pods", "webhook.hostNetwork is about pods",
+            "networkPolicy.apiServer: there are no pods", "apiServerClient.ca needs apiServerClient.commonNames",
+            "authorizer.clusterIP: there is no Service", "webhook.autoscaling.enabled applies to pods", "webhook.hostNetwork applies to pods",
         ]),
     ],
     ids=["inside", "outside"],
@@ -212,13 +212,13 @@ def test_a_key_with_nothing_under_it_is_empty_or_refused_by_name(chart: Chart) -
     [
         (
             {"repository": ""},
-            "image.repository names no image, and this chart has none of its own.",
+            "image.repository is empty, and this chart has no default image.",
         ),
         (
             {"repository": f"a/b@sha256:{'0' * 64}", "tag": "2"},
-            "names its tag or digest itself. To run another image, name its repository too",
+            "already includes a tag or digest. Remove that from image.repository",
         ),
-        ({"repository": "host:5000/b:1", "tag": "2"}, "names its tag or digest itself"),
+        ({"repository": "host:5000/b:1", "tag": "2"}, "already includes a tag or digest"),
     ],
 )
 def test_no_image_of_a_stranger_is_ever_run(chart: Chart, image: dict[str, str], said: str) -> None:
@@ -237,6 +237,7 @@ def test_which_kubernetes_is_taken(chart: Chart) -> None:
     for version in ("1.33.0-gke.100", "1.37.2"):
         assert chart.objects(kubernetes=version)
     with pytest.raises(
-        Refused, match=r"Kubernetes v1.32.9 is too old: Countersign needs 1.33 or newer"
+        Refused,
+        match=r"Kubernetes v1.32.9 is too old: Countersign needs the admission policies of 1.33 or newer",
     ):
         chart.objects(kubernetes="1.32.9")

@@ -8,7 +8,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: 'The API server gets no answer from Countersign''s webhook'
-      description: 'All guarded requests are refused, approved or not. Everything else works. The condition InForce of the environment default says why.'
+      description: 'All protected changes are denied, even approved ones. Everything else works. Read the condition InForce of the ProtectedEnvironment default, and check the webhook''s pods.'
       runbook: docs/operations.md#countersignwebhookunreachable
   - alert: CountersignReplicaDown
     expr: up{job=~".+/countersign-(webhook|operator)"} == 0
@@ -16,15 +16,15 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.pod }} of Countersign does not answer'
-      description: 'The next fault, or the next drained node, may be an outage.'
+      description: 'One more failure or node drain may cause an outage. Check the pod''s events and log.'
       runbook: docs/operations.md#countersignreplicadown
   - alert: CountersignCannotDecide
     expr: sum by (cause) (increase(countersign_undecided_total[5m])) > 0
     for: 10m
     labels: {severity: critical}
     annotations:
-      summary: 'Countersign refuses guarded requests because it cannot decide on them ({{ $labels.cause }})'
-      description: 'The cause is a fault or an outage, not a rule. The webhook''s log has the reason for each refusal.'
+      summary: 'Countersign denies protected changes because it cannot decide on them ({{ $labels.cause }})'
+      description: 'The cause is a fault or an outage, not a rule. Read the reason for each denial in the webhook''s log.'
       runbook: docs/operations.md#countersigncannotdecide
   - alert: CountersignMemoryStale
     expr: max by (pod, resource) (countersign_state_age_seconds) > 45
@@ -32,14 +32,14 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.pod }} has received nothing about {{ $labels.resource }} for {{ $value | humanizeDuration }}'
-      description: After 60 s (staleAfter) it refuses all guarded requests. Its connection to the API server does not work.
+      description: After 60 s (staleAfter), this pod denies all protected changes. Check its connection to the API server.
       runbook: docs/operations.md#countersignmemorystale
   - alert: CountersignDecisionNotRecorded
     expr: sum by (pod) (increase(countersign_decisions_unrecorded_total[5m])) > 0
     labels: {severity: critical}
     annotations:
       summary: '{{ $labels.pod }} cannot write its decision log'
-      description: 'It refuses all guarded requests, since it cannot record them. The node''s disk is full, or its log collector is stuck.'
+      description: 'The pod denies all protected changes, since it cannot record them. Check whether the node''s disk is full, or its log collector is stuck.'
       runbook: docs/operations.md#countersigndecisionnotrecorded
   - alert: CountersignHistoryUnwritable
     expr: max(countersign_history_unwritable) == 1
@@ -47,7 +47,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'Countersign cannot write its history'
-      description: 'What agents change now cannot be undone, and deletions that were approved as restorable do not begin. The condition HistoryWritable of the environment default says why.'
+      description: 'What agents change now cannot be undone, and deletions that were approved as restorable are blocked. Read the cause in the condition HistoryWritable of the ProtectedEnvironment default.'
       runbook: docs/operations.md#countersignhistoryunwritable
   - alert: CountersignDecidesSlowly
     expr: histogram_quantile(0.99, sum by (le) (rate(countersign_decision_seconds_bucket[10m]))) > 2
@@ -55,7 +55,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'One decision in a hundred takes more than {{ $value | humanizeDuration }}'
-      description: After 8 s, the request is refused. The API server is slow, or the webhook has too little CPU.
+      description: After 8 s, the request is denied. Check the API server's latency, and whether the webhook has enough CPU.
       runbook: docs/operations.md#countersigndecidesslowly
   - alert: CountersignUnreadableReviews
     expr: sum by (code) (rate(countersign_webhook_unreadable_total[15m])) > 0
@@ -63,7 +63,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'Somebody other than the API server posts to the webhook ({{ $labels.code }})'
-      description: 'The webhook cannot read these requests. Somebody else reaches its port, or a proxy changes what the API server sends.'
+      description: 'The webhook cannot parse these requests. Restrict its port with the value networkPolicy.from, and check that no proxy changes what the API server sends.'
       runbook: docs/operations.md#countersignunreadablereviews
   - alert: CountersignClockApart
     expr: max by (pod) (abs(countersign_clock_ahead_seconds)) > 30
@@ -71,7 +71,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'The clocks of {{ $labels.pod }} and of the API server are {{ $value | humanizeDuration }} apart'
-      description: Above five minutes, all guarded requests are refused.
+      description: Above five minutes, all protected changes are denied. Synchronise the nodes' clocks (NTP).
       runbook: docs/operations.md#countersignclockapart
   - alert: CountersignAuthorizerUndecided
     expr: sum by (cause) (increase(countersign_authorizer_undecided_total[5m])) > 0
@@ -79,15 +79,15 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: 'The authorizer fails ({{ $labels.cause }})'
-      description: Until it works again, the API server denies agents whatever it asks the authorizer about.
+      description: Until it works again, the API server denies every request of an agent that it sends to the authorizer. Read the webhook's log.
       runbook: docs/operations.md#countersignauthorizerundecided
   - alert: CountersignNoLeader
     expr: absent(countersign_operator_leading == 1)
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: 'Countersign''s operator does not work'
-      description: Existing protection stays. But changed guards are not restored, certificates are not renewed, and new agents and environments are not protected.
+      summary: 'Countersign''s operator has no leader'
+      description: Existing protection stays. But admission policies are not repaired, certificates are not renewed, and new agents and environments are not protected. Check the operator's pods and log.
       runbook: docs/operations.md#countersignnoleader
   - alert: CountersignUpkeepLate
     # Without a leader, all operators report 0: CountersignNoLeader covers that.
@@ -95,16 +95,16 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: 'Countersign''s operator has not finished a round for five minutes'
-      description: 'New agents and environments may not be protected. The operator''s log says what fails.'
+      summary: 'Countersign''s operator has not reconciled successfully for five minutes'
+      description: 'New agents and environments may not be protected. Read what fails in the operator''s log.'
       runbook: docs/operations.md#countersignupkeeplate
   - alert: CountersignCertificateEnds
     expr: max(countersign_certificate_expiry_timestamp_seconds) - time() < 20 * 86400 and max(countersign_operator_leading) == 1
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: 'The webhook''s certificate ends within 20 days, or its successor is unusable'
-      description: 'When it ends, all guarded requests are refused. The condition CertificateGood of the environment default says more.'
+      summary: 'The webhook''s certificate expires within 20 days, or its replacement is invalid'
+      description: 'When it expires, all protected changes are denied. Read the condition CertificateGood of the ProtectedEnvironment default, and renew the certificate.'
       runbook: docs/operations.md#countersigncertificateends
   - alert: CountersignGuardTamperedWith
     # The second half: the first time in a process's life, when there is no value before to rise from.
@@ -113,45 +113,45 @@ groups:
       or sum by (guard, what) (countersign_guard_repairs_total unless countersign_guard_repairs_total offset 10m) > 0
     labels: {severity: critical}
     annotations:
-      summary: 'Somebody has changed or deleted Countersign''s guard {{ $labels.guard }} ({{ $labels.what }})'
-      description: 'The operator has restored it. The API server''s audit log says who did it.'
+      summary: 'Somebody has changed or deleted Countersign''s admission object {{ $labels.guard }} ({{ $labels.what }})'
+      description: 'The operator has restored it. Look up who did it in the API server''s audit log.'
       runbook: docs/operations.md#countersignguardtamperedwith
   - alert: CountersignLockedDown
     expr: max(countersign_locked_down) == 1
     labels: {severity: critical}
     annotations:
       summary: Agents are locked down after tampering
-      description: All their guarded changes are refused, approved or not, until a second human has signed that the incident is over.
+      description: All their protected changes are denied, even approved ones. Investigate, then set spec.lockdownLifted of the ProtectedEnvironment default, which requires approval.
       runbook: docs/operations.md#countersignlockeddown
   - alert: CountersignGlassBroken
     expr: max(countersign_glass_broken) == 1
     labels: {severity: critical}
     annotations:
-      summary: 'For one hour, people need no signatures: somebody has broken the glass'
-      description: The condition GlassBroken of the environment default says who did it, and why.
+      summary: 'Break-glass is active: for one hour, people need no approval'
+      description: The condition GlassBroken of the ProtectedEnvironment default says who used it, and why. To end it, remove spec.glass there.
       runbook: docs/operations.md#countersignglassbroken
   - alert: CountersignAgentNotHeld
     expr: min by (agent) (countersign_agent_held) == 0
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: 'Agent {{ $labels.agent }} has rights that bypass Countersign'
-      description: 'The condition Held of the AgentIdentity says what it could do, and which binding grants it.'
+      summary: 'Agent {{ $labels.agent }} has permissions that bypass Countersign'
+      description: 'The condition Held of the AgentIdentity says what it could do, and which binding grants it. Remove those permissions.'
       runbook: docs/operations.md#countersignagentnotheld
   - alert: CountersignTooFewReviewers
     expr: min by (environment) (countersign_environment_satisfiable) == 0
     for: 1h
     labels: {severity: warning}
     annotations:
-      summary: 'Too few people could sign for the environment {{ $labels.environment }}'
-      description: 'Nobody signs for their own agent or change, so one person more is needed than must sign.'
+      summary: 'Too few reviewers are eligible in the environment {{ $labels.environment }}'
+      description: 'Nobody may approve their own change or their own agent''s, so you need one more reviewer than required approvals. Register another Reviewer.'
       runbook: docs/operations.md#countersigntoofewreviewers
   - alert: CountersignProtectionWeakened
     expr: sum by (kind) (increase(countersign_protection_weakened_total[15m])) > 0
     labels: {severity: info}
     annotations:
       summary: 'Somebody removed protection or registered a key ({{ $labels.kind }})'
-      description: This may be in order. The Event names the object.
+      description: Check that this was intended. A Kubernetes Event names the object.
       runbook: docs/operations.md#countersignprotectionweakened
   - alert: CountersignNamespacesLeft
     # The second half: the first time in a process's life, when there is no value before to rise from.
@@ -161,13 +161,13 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'Namespaces have left the environment {{ $labels.environment }}'
-      description: 'Somebody changed their labels, or the environment''s selector. An Event on each namespace says what it lost.'
+      description: 'Somebody changed their labels, or the environment''s selector. An Event on each namespace says what changed. Check that this was intended.'
       runbook: docs/operations.md#countersignnamespacesleft
   - alert: CountersignNotificationsFail
     expr: max(countersign_notification_addresses_failing) > 0
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: 'Some people do not hear of change requests'
-      description: 'An address for notifications is invalid, or its server takes no messages. The operator''s log names it.'
+      summary: 'Some notifications about change requests are not delivered'
+      description: 'A notification address is invalid, or its server rejects messages. Find the address in the operator''s log, and correct it.'
       runbook: docs/operations.md#countersignnotificationsfail
