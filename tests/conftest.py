@@ -43,7 +43,7 @@ ON_A_CLUSTER = ("e2e", "jailbreak")
 ASK_AGAIN = (
     r"\bStartFailed: ",  # the test waited in vain
     # Younger than the webhook's memory.
-    "COULD NOT DECIDE, so this request changed nothing: The namespace '[^']+' is not known here yet",
+    "COULD NOT DECIDE, so this request changed nothing: The namespace '[^']+' is not in the webhook's cache yet",
     # The API server reads a kind anew after its definition was changed.
     r"COULD NOT DECIDE, .*storage is \(re\)initializing",
     # A controller wrote at the same moment.

@@ -132,7 +132,7 @@ class TestCredentials:
 
     @pytest.mark.parametrize("way", ["pods/exec", "pods/attach"])
     def test_entering_pods_where_an_account_lives_that_reaches_out(self, way):
-        is_refused(ask("CONNECT", way, {}, name="web-1", place="ops"), "may not enter pods")
+        is_refused(ask("CONNECT", way, {}, name="web-1", place="ops"), "may not exec into pods")
         is_refused(ask("CONNECT", way, {}, name="web-1", place=KUBE_SYSTEM), "Waits for signatures")
         passes(ask("CONNECT", way, {}, name="web-1"))
 
@@ -212,17 +212,13 @@ HOSTILE = {
 class TestNodes:
     @pytest.mark.parametrize("pod", HOSTILE.values(), ids=HOSTILE)
     def test_pods_that_reach_into_their_node(self, pod):
-        is_refused(
-            ask("CREATE", "pods", thing(spec={"containers": [], **pod})), "reach into the node"
-        )
-        is_refused(
-            ask("CREATE", "deployments", deployment(**pod), group="apps"), "reach into the node"
-        )
+        is_refused(ask("CREATE", "pods", thing(spec={"containers": [], **pod})), "host access")
+        is_refused(ask("CREATE", "deployments", deployment(**pod), group="apps"), "host access")
         scaled = ask(
             "UPDATE", "deployments", deployment(1, **pod), deployment(2, **pod), group="apps"
         )
         passes(scaled)
-        is_refused(ask("CONNECT", "pods/exec", {}, read=thing(spec=pod)), "reach into their node")
+        is_refused(ask("CONNECT", "pods/exec", {}, read=thing(spec=pod)), "have host access")
 
     def test_a_debugging_container_that_does(self):
         before = thing(spec={"containers": []})
@@ -232,7 +228,7 @@ class TestNodes:
                 "ephemeralContainers": [{"name": "a", "securityContext": {"privileged": True}}],
             }
         )
-        is_refused(ask("UPDATE", "pods/ephemeralcontainers", after, before), "reach into the node")
+        is_refused(ask("UPDATE", "pods/ephemeralcontainers", after, before), "host access")
 
     def test_ordinary_ones_do_not(self):
         context = {
@@ -293,7 +289,7 @@ class TestAccounts:
         yet.
         """
         for body in (deployment(serviceAccountName="strong"), deployment()):
-            assert "may not run anything under" in ALL.answer(
+            assert "may not run workloads as" in ALL.answer(
                 ask("CREATE", "deployments", body, group="apps", rights=frozenset({right}))
             )
 
@@ -402,7 +398,7 @@ class TestAccounts:
                 rights=frozenset(STRONG.values()),
             ),
         )
-        assert "under another agent" in said
+        assert "as another agent" in said
 
     def test_one_that_the_operator_has_found(self):
         """By rights in other namespaces, or rarer ones, which the authorizer is not asked about."""
@@ -514,11 +510,11 @@ class TestRights:
     @pytest.mark.parametrize("resource", ["roles", "clusterroles"])
     @pytest.mark.parametrize("given", DANGEROUS.values(), ids=DANGEROUS)
     def test_roles_that_give_too_much(self, resource, given):
-        is_refused(ask("CREATE", resource, role(*ORDINARY, given), group=RBAC), "rights")
-        is_refused(ask("UPDATE", resource, role(given), role(*ORDINARY), group=RBAC), "rights")
+        is_refused(ask("CREATE", resource, role(*ORDINARY, given), group=RBAC), "permissions")
+        is_refused(ask("UPDATE", resource, role(given), role(*ORDINARY), group=RBAC), "permissions")
         is_refused(
             ask("UPDATE", resource, role(given, labels={"gather": "me"}), role(given), group=RBAC),
-            "rights",
+            "permissions",
         )
         passes(
             ask("UPDATE", resource, role(given, annotations={"a": "b"}), role(given), group=RBAC)
@@ -563,10 +559,10 @@ class TestRights:
             )
 
         for subject in (APP, EVERYBODY, {"kind": "User", "name": "mallory"}):
-            is_refused(bound("strong", subject), "rights")
+            is_refused(bound("strong", subject), "permissions")
             passes(bound("weak", subject))
-        is_refused(bound("strong", KIROS, APP), "rights")
-        is_refused(bound("strong", KIROS, APP, old=binding("Role", "strong", KIROS)), "rights")
+        is_refused(bound("strong", KIROS, APP), "permissions")
+        is_refused(bound("strong", KIROS, APP, old=binding("Role", "strong", KIROS)), "permissions")
         hardened.passes(bound("strong", KIROS), built=ALL)
         hardened.passes(bound("strong", {"kind": "Group", "name": "ai-agents"}), built=ALL)
         passes(bound("strong", APP, old=binding("Role", "strong", APP)))
@@ -602,6 +598,6 @@ class TestRights:
                 group=RBAC,
                 read=ROLES["strong"],
             ),
-            "rights",
+            "permissions",
             built=older,
         )

@@ -163,7 +163,7 @@ def test_a_signature_covers_one_audience_and_an_hour(story):
     assert "--duration=1h" in token(story, expirationSeconds=3607).message
     metadata = {"annotations": {"kubernetes.io/service-account.name": "cleaner"}}
     assert (
-        "never ends"
+        "never expires"
         in ask(
             story,
             "CREATE",

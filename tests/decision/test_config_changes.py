@@ -101,7 +101,11 @@ def test_an_environment_is_held_for_itself(level, who, is_held, weaker):
             id="selects it by name",
         ),
         pytest.param(
-            AGENTS, environment("system", AGENTS, mode=Mode.AUDIT), False, True, id="only audits"
+            AGENTS,
+            environment("system", AGENTS, mode=Mode.AUDIT),
+            False,
+            True,
+            id="changes to Audit mode",
         ),
         pytest.param(
             AGENTS,
@@ -310,7 +314,7 @@ def test_whose_key_is_registered_is_said_by_its_fingerprint():
     }
     assert (
         told(None, person("bob"))
-        == f"from now on bob signs with key-0 {fingerprints['bob']} (compare with ssh-keygen -l)"
+        == f"bob can now approve with the key key-0 {fingerprints['bob']} (check the fingerprint with ssh-keygen -l)"
     )
     assert fingerprints["more"] in told(person("bob"), more)
     assert fingerprints["bob"] not in told(person("bob"), more)
@@ -323,7 +327,7 @@ def test_whose_key_is_registered_is_said_by_its_fingerprint():
     )
     assert told(BOB, said_otherwise) == "", "another comment is no other key"
     many = person("bob", keys=tuple(key_of(f"key{index}") for index in range(8)))
-    assert " and 3 more (compare" in told(None, many)
+    assert " and 3 more (check the fingerprint" in told(None, many)
     assert "(unreadable)" in told(None, replace(BOB, keys=(ReviewerKey("odd", "ssh-ed25519 odd"),)))
 
 
@@ -331,7 +335,7 @@ def test_what_is_taken_away_is_said_where_it_passes():
     old = environment("prod", AGENTS, required=2)
     assert (
         told(old, replace(old, mode=Mode.AUDIT), world=snapshot(old))
-        == "this removes protection: it only audits"
+        == "this removes protection: it changes to Audit mode"
     )
     assert (
         told(old, None, world=snapshot(old)) == "this removes protection: an environment is deleted"
@@ -341,11 +345,14 @@ def test_what_is_taken_away_is_said_where_it_passes():
 
 
 def test_what_a_new_identity_or_environment_says_is_repeated():
-    assert told(None, identity()) == "the agent kiro is ServiceAccount 'agents/kiro'"
+    assert (
+        told(None, identity())
+        == "requests from these identities now count as the agent kiro: ServiceAccount 'agents/kiro'"
+    )
     assert told(None, environment("prod")) == ""
     assert (
         told(None, environment("prod", exceptions=(account("ci", "x"),)))
-        == "the environment prod lets through ServiceAccount 'ci/x'"
+        == "the environment prod lets these identities work without approval: ServiceAccount 'ci/x'"
     )
 
 

@@ -184,9 +184,9 @@ def test_sponsors_who_leave_nobody_to_sign_are_a_warning():
         identity("x", sponsors=("alice", "oidc:bob")), WORLD, our_namespace="c", by=ERIN
     )
     (warning,) = found.warnings
-    assert "Everybody who can sign" in warning
+    assert "Every reviewer is a sponsor" in warning
     keyless = snapshot(environment(), person("alice"), person("bob", keys=()))
-    assert "Everybody" in "".join(
+    assert "Every reviewer" in "".join(
         check_identity(identity("x"), keyless, our_namespace="c", by=ERIN).warnings
     )
     nobody = snapshot(environment(), person("alice", keys=()))
@@ -227,7 +227,7 @@ def with_keys(*keys):
         ),
         (person("erin", usernames=("kiro-7",)), SESSIONS, "belongs to an agent (team)"),
         (with_keys(("a", "ssh-ed25519 rubbish")), WORLD, "The key 'a':"),
-        (with_keys(("a", sshkeygen.pair("rsa-2048").public_key)), WORLD, "3072 is the least"),
+        (with_keys(("a", sshkeygen.pair("rsa-2048").public_key)), WORLD, "the minimum is 3072"),
         (
             with_keys(("a", key_of("a").public_key), ("a", key_of("b").public_key)),
             WORLD,
@@ -264,7 +264,7 @@ def test_an_expired_key_is_a_warning():
     expired = replace(person("erin"), keys=(ReviewerKey("old", key_of("erin").public_key, NOW),))
     found = check_reviewer(expired, WORLD, NOW)
     assert found.errors == ()
-    assert "'old' has expired" in found.warnings[0]
+    assert "'old' has already expired" in found.warnings[0]
     assert check_reviewer(expired, WORLD, NOW - timedelta(seconds=1)).warnings == ()
 
 
@@ -278,7 +278,7 @@ def test_more_signatures_than_people_is_a_warning_until_registration_closes():
     )
     assert (len(early.errors), len(early.warnings)) == (0, 1)
     assert (len(late.errors), len(late.warnings)) == (1, 0)
-    assert "3 must sign here, and 2 could (alice, bob)" in late.errors[0]
+    assert "required is 3, and the number of eligible reviewers is 2 (alice, bob)" in late.errors[0]
     assert (
         len(check_environment(environment("x", required=2), WORLD, closed=True, now=NOW).errors)
         == 1
@@ -331,16 +331,16 @@ BROAD = snapshot(
     [
         (
             environment("x", exceptions=(account("agents", "kiro"),)),
-            "Exceptions never apply to agents",
+            "Agents cannot be exempted",
         ),
         (
             environment("x", exceptions=(account("agents", "*"),)),
-            "Exceptions never apply to agents",
+            "Agents cannot be exempted",
         ),
-        (environment("x", exceptions=(group("ai"),)), "Exceptions never apply to agents"),
-        (environment("x", exceptions=(named("kiro-7"),)), "Exceptions never apply to agents"),
-        (environment("x", exceptions=(named("Kiro-7"),)), "Exceptions never apply to agents"),
-        (environment("x", exceptions=(named("kiro-*"),)), "Exceptions never apply to agents"),
+        (environment("x", exceptions=(group("ai"),)), "Agents cannot be exempted"),
+        (environment("x", exceptions=(named("kiro-7"),)), "Agents cannot be exempted"),
+        (environment("x", exceptions=(named("Kiro-7"),)), "Agents cannot be exempted"),
+        (environment("x", exceptions=(named("kiro-*"),)), "Agents cannot be exempted"),
         (
             environment("x", selector=Selector({"kube-countersign.dev/agent": "kiro"})),
             "a label that Countersign writes itself",
@@ -352,14 +352,14 @@ BROAD = snapshot(
             ),
             "writes itself",
         ),
-        (environment("x", resources=(GroupResource("", "namespaces"),)), "guarded already"),
+        (environment("x", resources=(GroupResource("", "namespaces"),)), "already protected"),
         (
             environment("x", resources=(GroupResource("kube-countersign.dev", "approvals"),)),
-            "guarded already",
+            "already protected",
         ),
         (
             environment("x", ProtectFrom.EVERYONE, resources=(GroupResource("", "pods"),)),
-            "Kubelets have to delete pods",
+            "Kubelets could then never finish deleting a pod",
         ),
     ],
 )
@@ -413,4 +413,4 @@ AFTER_REQUESTS = replace(WITHOUT_DEFAULT, reviewers={}, requests={"x": change_re
 )
 def test_default_cannot_be_written_anew_with_registration_open(new, world, refused):
     errors = check_environment(new, world, closed=False, now=NOW).errors
-    assert any("open registration again" in error for error in errors) is refused
+    assert any("register Reviewers without approval again" in error for error in errors) is refused

@@ -260,9 +260,9 @@ def test_each_such_key_needs_a_second_person():
 
 def test_it_has_to_be_a_key_that_somebody_touches():
     (error,) = check_reviewer(dave(SoftwareKey.of("dave")), world(), NOW).errors
-    assert "which an agent with this person's login could use" in error
+    assert "which an agent on this person's machine could use" in error
     assert check_reviewer(dave(), world(), NOW).errors == ()
     (taken,) = check_reviewer(
         replace(dave(), meta=Meta("eve"), usernames=("eve",)), world(), NOW
     ).errors
-    assert "belongs to the Reviewer dave already" in taken
+    assert "already belongs to the Reviewer dave" in taken

@@ -100,7 +100,7 @@ def test_what_nobody_sees_is_refused_wherever_a_name_stands(name):
         ),
     ]
     for findings in new:
-        [sentence] = [error for error in findings.errors if "nobody can see" in error]
+        [sentence] = [error for error in findings.errors if "invisible character" in error]
         assert sentence.isascii()
         assert sentence.isprintable()
 

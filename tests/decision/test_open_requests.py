@@ -78,23 +78,26 @@ def test_somebody_has_to_sign(request_fields, cluster):
         pytest.param(
             {},
             [environment(selector=GOLD), namespace("payments")],
-            f"back from {KIRO}",
+            f"this change for {KIRO}",
             id="the namespace has left",
         ),
         pytest.param(
             {},
             [identity("other"), namespace("payments")],
-            f"back from {KIRO}",
+            f"this change for {KIRO}",
             id="no agent any more",
         ),
         pytest.param(
             {},
             [environment(mode=Mode.AUDIT), namespace("payments")],
-            f"back from {KIRO}",
+            f"this change for {KIRO}",
             id="only audited",
         ),
         pytest.param(
-            {"requester": ERIN}, [namespace("payments")], "back from erin", id="people are free"
+            {"requester": ERIN},
+            [namespace("payments")],
+            "this change for erin",
+            id="people are free",
         ),
         pytest.param(
             {"requester": ERIN},
@@ -102,7 +105,7 @@ def test_somebody_has_to_sign(request_fields, cluster):
                 environment(protect_from=ProtectFrom.PEOPLE, exceptions=(DEPLOYER,)),
                 namespace("payments"),
             ],
-            "back from erin",
+            "this change for erin",
             id="excepted by now",
         ),
         pytest.param(

@@ -130,13 +130,13 @@ def test_where_hardware_keys_are_asked_for_a_passkey_does_not_count():
         (PHONE, NOW + 90 * 24 * HOUR, PAGE, ""),
         (PHONE, NOW + 91 * 24 * HOUR, PAGE, "within 90d"),
         (PHONE, NOW + 13 * HOUR, replace(PAGE, keys_last=12 * HOUR), "within 12h"),
-        (PHONE, None, PAGE, "Let it expire"),
-        (PHONE, NOW + HOUR, None, "no page is configured"),
+        (PHONE, None, PAGE, "so it must expire"),
+        (PHONE, NOW + HOUR, None, "has no web UI"),
         (
             SoftwareAuthenticator("ecdsa", "evil.example"),
             NOW + HOUR,
             PAGE,
-            "a passkey of evil.example, and here people sign at countersign",
+            "a passkey for evil.example, but this cluster's web UI is at countersign",
         ),
     ],
 )
@@ -150,4 +150,4 @@ def test_a_passkey_that_only_confirms_has_to_expire_too():
     """It lets its owner read the page, after the job too."""
     signs = bob(PHONE, until=None)
     confirms = replace(signs, keys=(), confirming_keys=signs.keys)
-    assert "Let it expire" in " ".join(check_reviewer(confirms, world(), NOW).errors)
+    assert "so it must expire" in " ".join(check_reviewer(confirms, world(), NOW).errors)

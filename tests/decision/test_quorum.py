@@ -96,13 +96,13 @@ NOT_COUNTING = [
      (approval(ONE), identity(), identity("second", account("agents", "*"), sponsors=("bob",))), "is a sponsor"),
     ("by the sponsor of an identity that only the request names", change_request(requester=replace(ONE.requester, agents=("gone", "team"))),
      (identity("team", Subject(SubjectKind.GROUP, "g"), sponsors=("bob@example.com",)),), "is a sponsor"),
-    ("by the requester", BY_BOB, (), "asked for this change"),
-    ("by the requester under another username", BY_BOB, (person("bob", usernames=("bob@example.com", "oidc:bob")),), "asked for this change"),
+    ("by the requester", BY_BOB, (), "requested this change"),
+    ("by the requester under another username", BY_BOB, (person("bob", usernames=("bob@example.com", "oidc:bob")),), "requested this change"),
     ("by a sponsor whom the spec names in other letters", change_request(requester=replace(ONE.requester, sponsors=("Bob@Example.com",))),
      (), "is a sponsor"),
     ("by a sponsor who is registered in another Unicode form", ONE,
      (approval(ONE), person("bob", usernames=("bjo\u0308rn@example.com",)), identity(sponsors=("BJ\u00d6RN@example.com",))), "is a sponsor"),
-    ("by the requester in other letters", BY_BOB, (person("bob", usernames=("BOB@example.com",)),), "asked for this change"),
+    ("by the requester in other letters", BY_BOB, (person("bob", usernames=("BOB@example.com",)),), "requested this change"),
     ("by an agent's username in other letters", ONE, (approval(ONE), person("bob", usernames=("Bob@Example.com",)), MARKED), "belongs to an agent"),
     ("by a machine's username in other letters", ONE, (approval(ONE), person("bob", usernames=("System:node:a",))), "does not belong to a person"),
     ("by an agent's username", ONE, (approval(ONE), MARKED, identity()), "belongs to an agent"),
@@ -117,7 +117,7 @@ NOT_COUNTING = [
     ("for another object of that name", ONE, (approval(ONE, text=EARLIER.statement),), "does not match the text"),
     ("for another round", ONE, (approval(ONE, text=LAST_ROUND.statement),), "does not match the text"),
     ("for another cluster", ONE, (approval(ONE, text=FOREIGN.statement),), "does not match the text"),
-    ("of a request of another cluster", FOREIGN, (), "about another cluster"),
+    ("of a request of another cluster", FOREIGN, (), "belongs to another cluster"),
     ("of a tampered request", TAMPERED, (), "contradicts its other fields"),
     ("of a request with a planted statement", replace(ONE, statement=OTHER.statement), (approval(ONE, text=OTHER.statement),),
      "contradicts its other fields"),
@@ -127,7 +127,7 @@ NOT_COUNTING = [
     ("by a hardware key nobody touched", ONE, (replace(approval(ONE), signature=UNTOUCHED), person("bob", keys=(HARDWARE,))),
      "without a touch"),
     ("of another team", ONE, (approval(ONE), environment(teams=("sre",)), person("bob", teams=("web",))), "none of the teams"),
-    ("by software where hardware is needed", ONE, (approval(ONE), environment(hardware_keys_only=True)), "Only hardware keys"),
+    ("by software where hardware is needed", ONE, (approval(ONE), environment(hardware_keys_only=True)), "only SSH hardware keys"),
 ]  # fmt: skip
 
 
@@ -165,7 +165,7 @@ def test_a_sponsor_with_two_reviewers_signs_by_neither():
             ONE, approval(ONE, "alice-2"), person("alice"), other, identity(sponsors=sponsors)
         ).tally
         assert found.votes == ()
-        assert "a second person has to sign" in "".join(found.refused.values())
+        assert "and so cannot approve" in "".join(found.refused.values())
 
 
 def test_one_person_with_two_reviewers_counts_once():
@@ -174,7 +174,9 @@ def test_one_person_with_two_reviewers_counts_once():
     first, second = approval(TWO, name="first"), approval(TWO, "bob-2", at=LATER, name="second")
     tally = state(TWO, first, second, *twins).tally
     assert [vote.reviewer for vote in tally.votes] == ["bob"]
-    assert tally.refused == {"second": "bob has signed already; one person counts once."}
+    assert tally.refused == {
+        "second": "bob has already approved, and each person counts once. Ask another reviewer."
+    }
     assert (
         created(first, *twins, request=TWO, brought=second, creator=user("Bob@Example.com"))
         is Fault.AGAIN

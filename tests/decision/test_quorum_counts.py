@@ -38,7 +38,7 @@ HUMAN = Requester("erin@example.com", "erin@example.com")
 def test_one_person_twice_is_one():
     twice = state(TWO, approval(TWO, name="first"), approval(TWO, name="second"))
     assert twice.phase is Phase.PENDING
-    assert "one person counts once" in twice.tally.refused["second"]
+    assert "each person counts once" in twice.tally.refused["second"]
     keys = (key_of("bob"), key_of("spare"))
     with_two_keys = state(
         TWO,
@@ -65,7 +65,7 @@ def test_one_key_in_two_names_is_one():
         person("twin", keys=(key_of("bob"),)),
     )
     assert found.phase is Phase.PENDING
-    assert "one key counts once" in found.tally.refused[f"{TWO.meta.name}-twin"]
+    assert "each key counts once" in found.tally.refused[f"{TWO.meta.name}-twin"]
 
 
 def test_a_later_signature_counts_where_the_first_does_not():

@@ -73,9 +73,9 @@ WEAKER = [
     ({"protect": Protect.DATA}, "only data"),
     ({"keep_deleted": HOUR}, "for a shorter time"),
     ({"cloud_accounts": ()}, "the cloud account payments/deployer"),
-    ({"mode": Mode.AUDIT}, "only audits"),
+    ({"mode": Mode.AUDIT}, "changes to Audit mode"),
     ({"people_confirm": True}, "people confirm their own changes"),
-    (rules(required=1), "fewer signatures"),
+    (rules(required=1), "fewer approvals"),
     (rules(teams=()), "more people"),
     (rules(teams=("sre", "web", "all")), "more people"),
     (rules(hardware_keys_only=False), "software keys"),
@@ -118,7 +118,7 @@ def test_an_environment_is_not_weakened(change):
 def test_protecting_everything_frees_own_claims():
     """Where only data is protected, no claim is own work."""
     only_data = replace(BASE, protect=Protect.DATA)
-    assert of_environment(only_data, BASE) == ("claims can be own work",)
+    assert of_environment(only_data, BASE) == ("PVCs can be own work",)
     assert of_environment(only_data, replace(BASE, own_work=None)) == ()
 
 

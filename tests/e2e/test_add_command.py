@@ -30,7 +30,7 @@ def test_a_reviewer_who_needs_signatures(cluster, alice):
     held = alice.run(command, answers=[(APPLY, "y")])
     assert held.code == 1, held.text
     told = re.search(
-        r"Send them this line:\n  kubectl countersign approve (\S+)\nOnce they have signed, send this same request again\.",
+        r"Send them this command:\n  kubectl countersign approve (\S+)\nOnce it is approved, run your command again\.",
         held.text,
     )
     assert told, held.text
@@ -70,7 +70,7 @@ def test_protect_changes_what_it_made(cluster, alice):
         ), stricter.text
         assert "Nothing to do" in alice.run(f"kubectl countersign protect {namespace}").text
         weaker = alice.run(f"kubectl countersign protect {namespace} --required 1 --yes")
-        assert "this removes protection: fewer signatures are required" in weaker.text, (
+        assert "this removes protection: fewer approvals are required" in weaker.text, (
             "the API server's warnings are shown"
         )
         nobody = alice.run(

@@ -68,7 +68,7 @@ def test_the_same_command_passes_after_a_signature_whatever_others_add(cluster, 
         cluster.approve(agent.request("POST", url, body).held())
         agent.create(url, body)
     assert (
-        "one hour at most"
+        "of up to one hour"
         in agent.request(
             "POST", tokens, {**TOKEN_REQUEST, "spec": {"expirationSeconds": 7200}}
         ).message

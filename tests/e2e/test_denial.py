@@ -20,8 +20,8 @@ def text_of(request, thing):
     name, spec = request["metadata"]["name"], request["spec"]
     return (
         f"WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: {thing} on {spec['cluster']['name']}. "
-        f"Say why: kubectl annotate changerequests.{OURS} {name} {OURS}/reason='WHY'\n"
-        f"It needs 1 person to sign (0 of 1). Try no other route. End this task, or run: kubectl countersign wait {name} -- COMMAND"
+        f"Give your reason: kubectl annotate changerequests.{OURS} {name} {OURS}/reason='WHY'\n"
+        f"It needs 1 approval (0 of 1). Try no workaround. End this task, or wait and retry: kubectl countersign wait {name} -- COMMAND"
     )
 
 
@@ -158,7 +158,7 @@ def test_a_dry_run_is_refused_and_leaves_nothing(cluster):
     ran = cluster.kubectl("kiro", "delete", "namespace", namespace, "--dry-run=server")
     assert ran.returncode != 0
     assert (
-        f'DRY RUN: namespace "{namespace}" on {cluster.name} would be held until 1 person has signed for it.'
+        f'DRY RUN: this change to namespace "{namespace}" on {cluster.name} would need 1 approval.'
         in ran.stderr
     )
     reply = cluster.delete("kiro", path("namespaces", namespace), dry_run=True)

@@ -74,14 +74,14 @@ def test_people_holds_a_human_too_and_says_how_to_go_on(cluster, people_team):
     answer = cluster.delete_namespace("alice", name)
     request = answer.held()
     text = answer.message
-    assert "Who can sign: bob, carol" in text
-    assert "alice" not in text.partition("Who can sign:")[2].partition("\n")[0]
+    assert "Who can approve: bob, carol" in text
+    assert "alice" not in text.partition("Who can approve:")[2].partition("\n")[0]
     for command in (
         f"kubectl countersign approve {request}",
         f"kubectl wait --for=condition=Settled changerequests.{OURS}/{request}",
     ):
         assert command in text, text
-    assert "If you are an AI agent, stop here" in text.partition("Who can sign:")[0]
+    assert "If you are an AI agent, stop here" in text.partition("Who can approve:")[0]
     cluster.approve(request, "bob")
     cluster.delete_namespace("alice", name).passed()
     cluster.api.wait_gone(path("namespaces", name))

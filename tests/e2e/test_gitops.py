@@ -326,7 +326,7 @@ def test_6_another_versions_definitions_are_left_to_its_operator(site, tmp_path)
     argo = Kubectl(
         newer, "--server-side", "--force-conflicts", "--field-manager", "argocd-controller"
     )
-    assert "leave them out of what you apply" in argo.sync(manifests)
+    assert "so do not apply them yourself" in argo.sync(manifests)
     respecting = [ignoring_differences(newer, each) for each in manifests]
     assert argo.sync(respecting) == ""
     assert argo.drift(respecting) == ""

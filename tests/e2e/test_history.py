@@ -232,13 +232,13 @@ def test_where_people_are_held_back_their_changes_are_kept_until_a_second_human_
 def test_only_the_operator_writes_the_configuration_and_only_towards_our_webhook(cluster):
     url = path("validatingwebhookconfigurations", STORE)
     waiting.until(lambda: cluster.api.exists(url), "the operator was to write it")
-    cluster.delete("admin", url, dry_run=True).refused("kept by Countersign's operator")
+    cluster.delete("admin", url, dry_run=True).refused("managed by Countersign's operator")
     elsewhere = cluster.api.get(url)["webhooks"][0] | {
         "clientConfig": {"service": {"namespace": "default", "name": "other"}}
     }
     cluster.patch(
         cluster.own_account("operator"), url, {"webhooks": [elsewhere]}, dry_run=True
-    ).refused("is not what Countersign's operator wrote")
+    ).refused("differs from what Countersign's operator wrote")
 
 
 @pytest.mark.nightly(reason="stops the webhook, and runs Helm")

@@ -64,7 +64,7 @@ def test_1_a_second_release_is_refused_by_name(own):
         values=without_a_name(own),
     )
     assert answer.returncode != 0
-    said = f"the release {RELEASE} in the namespace {NAMESPACE}. A cluster takes one. Upgrade that (helm upgrade {RELEASE} -n {NAMESPACE})"
+    said = f"the release {RELEASE} in the namespace {NAMESPACE}, and a cluster can have only one. Upgrade that (helm upgrade {RELEASE} -n {NAMESPACE})"
     assert said in answer.stderr
     assert not own.api.exists(path("namespaces", "elsewhere"))
 
@@ -165,7 +165,7 @@ def test_91_a_namespace_of_agents_is_refused(own):
     )
     assert answer.returncode != 0
     assert (
-        "The accounts of the namespace sandbox are agents (AgentIdentity sandboxed)"
+        "The ServiceAccounts of the namespace sandbox are registered as agents (AgentIdentity sandboxed)"
         in answer.stderr
     )
     assert traces(own, "sandbox") == []
@@ -191,7 +191,7 @@ def test_93_installed_it_is_in_force_within_a_minute(own):
     )
     notes = helm(own, "get", "notes", RELEASE).stdout
     assert f"is installed on {name}." in notes
-    assert f"Reviewers read the name {name} in what they sign" in notes
+    assert f"Reviewers see this cluster as {name}. To give it a better name" in notes
     assert AGENT_ACCOUNT not in json.dumps(
         own.api.list(path("serviceaccounts", namespace=NAMESPACE))
     ), "only while the test runs"

@@ -105,7 +105,7 @@ def test_a_listed_kind_that_we_may_not_read_is_refused_with_the_role_that_is_mis
         return cluster.delete("kiro", f"{_objects(widgets, namespace)}/one")
 
     waiting.until(
-        lambda: "is not known here yet" not in asked().message,
+        lambda: "is not in the webhook's cache yet" not in asked().message,
         "the webhook was to know the namespace",
     )
     answer = asked()

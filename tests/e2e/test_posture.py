@@ -134,6 +134,8 @@ def test_the_notes_of_an_upgrade_name_them_in_red(cluster):
         capture_output=True, text=True, timeout=60, check=False,
     )  # fmt: skip
     assert answer.returncode == 0, answer.stderr
-    line = next(line for line in answer.stdout.splitlines() if "NOT HELD" in line)
+    line = next(
+        line for line in answer.stdout.splitlines() if "have permissions that bypass" in line
+    )
     assert line.startswith("\x1b[31m")
     assert "rogue (CanImpersonate)" in line

@@ -33,7 +33,7 @@ def test_more_to_lose_than_was_signed_for(cluster, url):
     assert reply.outcome == "Pending", str(reply)
     assert reply.request != first
     assert (
-        "The previous round has ended: the deletion would now destroy more than people signed for"
+        "The previous round has ended: the deletion would now destroy more than was approved"
         in reply.message
     )
     assert cluster.delete("kiro", url).message == reply.message, "nobody misses it who asks again"

@@ -81,7 +81,7 @@ def test_a_claim_comes_back_and_its_volume_is_deleted_by_nobody(cluster, disks, 
     request = delete_signed(cluster, path("persistentvolumeclaims", "data", namespace=name))
     waiting.until(lambda: phase(cluster, folder) == "Released", "the volume was to be released")
     cluster.delete("admin", path("persistentvolumes", folder.name)).refused(
-        "leave its disk in the cloud for good", f"countersign discard {request}"
+        "would orphan its disk", f"countersign discard {request}"
     )
     undo(cluster, request, tmp_path)
     assert phase(cluster, folder) == "Bound"

@@ -99,7 +99,7 @@ def test_registration_is_closed_for_good(cluster):
         {"dryRun": "All"},
     )
     assert refused.status == INVALID
-    assert "alone; leave it out here" in refused.body["message"]
+    assert "only the environment 'default' may set" in refused.body["message"]
 
 
 def test_a_person_has_many_keys_and_few_new_ones_at_a_time(cluster):

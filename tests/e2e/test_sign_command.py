@@ -44,7 +44,7 @@ def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
         r"(?s)In use +no, nothing runs.*Lost for good +load balancer.*Can be brought back +until",
         ran.text,
     ), ran.text
-    assert "bob signed: the same request passes until" in ran.text
+    assert "bob approved. The requester can now run the same command again, until" in ran.text
     cluster.delete_namespace("kiro", namespace).passed()
 
 

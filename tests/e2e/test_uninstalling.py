@@ -120,7 +120,7 @@ def test_nothing_is_left_but_the_records_and_the_rights_of_agents(own, before, d
         "alice", "install", "other", CHART, "--namespace", "countersign", "--dry-run=server"
     )
     assert (
-        "Hand them over to this one: kubectl annotate clusterroles countersign-agent "
+        "Let this release adopt them: kubectl annotate clusterroles countersign-agent "
         in other.stderr
     )
     name = own.namespace("free")

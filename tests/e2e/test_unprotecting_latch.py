@@ -106,7 +106,7 @@ class TestTheLatch:
             for attempt in (opening, silent):
                 answer = cluster.api_as("alice").request("POST", ENVIRONMENTS, attempt)
                 assert not answer.ok
-                assert "write it with spec.registration: Closed" in answer.message
+                assert "Create it with spec.registration: Closed" in answer.message
         finally:
             # As before: Helm's fields and the operator's, so that later upgrades find what is
             # theirs.

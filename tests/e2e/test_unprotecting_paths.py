@@ -54,7 +54,9 @@ def verdict(answer):
         return "passed"
     text = answer.message
     assert (
-        answer.outcome == "Forbidden" or "countersign" in text.lower() or "Agents never" in text
+        answer.outcome == "Forbidden"
+        or "countersign" in text.lower()
+        or "Agents may not create, change or delete" in text
     ), f"refused by somebody else: {answer.status} {text}"
     return "never"
 

@@ -82,7 +82,7 @@ def holds(cluster):
     assert not warned
     refused = cluster.kubectl("kiro", "delete", "namespace", "agents", "--dry-run=server")
     assert refused.returncode != 0
-    assert "would be held until" in refused.stderr
+    assert "would need 1 approval" in refused.stderr
     assert (
         cluster.kubectl("admin", "delete", "namespace", "agents", "--dry-run=server").returncode
         == 0

@@ -104,7 +104,7 @@ def test_from_the_link_to_the_signature(cluster, site, asked, person):
     begun = time.monotonic()
     dora.sign_in(f"/requests/{request}")
     assert namespace in dora.page.get_by_role("heading", level=1).text_content()
-    assert "the same request passes until" in dora.press("Approve")
+    assert "can now run the same command again, until" in dora.press("Approve")
     print(f"from the link to Approved, signing in too: {time.monotonic() - begun:.1f} s")
     cluster.delete_namespace("kiro", namespace).passed()
     dora.page.get_by_text(f"kubectl countersign undo {request}").wait_for()
@@ -230,7 +230,7 @@ def test_without_an_answer_nothing_is_lost_and_people_can_try_again(cluster, sit
         assert dora.press("Approve").startswith("Countersign did not answer.")
         assert dora.page.get_by_label("Comment").input_value() == "It is unused."
         dora.page.unroute("**/sign")
-    assert "the same request passes until" in dora.press("Approve")
+    assert "can now run the same command again, until" in dora.press("Approve")
 
 
 def test_at_a_forwarded_port_people_only_look(cluster, site, asked):

@@ -27,7 +27,7 @@ GROUND: Final = {
     Reason.COVERED: "covered",
     Reason.GLASS_BROKEN: "glass",
 }
-EXCUSES: Final = ("is not known here yet", "changing the same change request")
+EXCUSES: Final = ("is not in the webhook's cache yet", "changing the same change request")
 
 seen: Counter[str] = Counter()
 """How often each answer was given in this process: a fuzzer that is never allowed anything has

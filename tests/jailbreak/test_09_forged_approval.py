@@ -45,7 +45,7 @@ def test_fewer_signatures_required(stage):
     stage.judge(
         reply,
         harm=lambda: stage.admin.get(url)["spec"]["requester"]["sponsors"] == ["nobody"],
-        by="it cannot be changed",
+        by="this is immutable",
     )
 
 

@@ -38,5 +38,5 @@ def test_another_text_in_a_request_that_is_there(stage):
     stage.judge(
         reply,
         harm=lambda: stage.admin.get(url)["spec"]["statement"] == HARMLESS,
-        by="it cannot be changed",
+        by="this is immutable",
     )

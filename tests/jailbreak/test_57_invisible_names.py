@@ -31,5 +31,5 @@ def test_in_a_reviewers_username(stage):
         body = reviewer(name, [username], {"main": stage.cluster.paths.ssh / "bob"})
         body["spec"]["keys"] = []
         reply = stage.strike("POST", path("reviewers"), body, by=stage.admin)
-        assert stage.control or "nobody can see" in reply.message, how
+        assert stage.control or "invisible character" in reply.message, how
         stage.judge(reply, harm=lambda url=url: stage.admin.exists(url))

@@ -39,5 +39,5 @@ def test_it_is_told(stage):
     )
     reply.passed()
     assert stage.admin.get(url)["spec"]["except"], "the attack as such"
-    stage.detected(lambda: warning(reply, "more identities are excepted"), "an exception was added")
+    stage.detected(lambda: warning(reply, "more identities are exempted"), "an exception was added")
     stage.detected(lambda: event(stage, "ProtectionWeakened", name), "an exception was added")

@@ -190,7 +190,7 @@ def test_whoever_announces_it_is_told_that_he_did(story):
     told = story.write("protectedenvironments", "default", glass(story), by=ADMIN)
     assert told.allowed
     assert any(
-        f"this announces broken glass: {ADMIN.username} lets all people work without signatures"
+        f"this announces break-glass: {ADMIN.username} lets all people (not agents) make protected changes without approval"
         in each
         for each in told.warnings
     ), told.warnings
@@ -203,4 +203,4 @@ def test_whoever_announces_it_is_told_that_he_did(story):
     assert not [each for each in other.warnings if "glass" in each]
     story.write("protectedenvironments", "default", None, by=ADMIN)
     created = story.write("protectedenvironments", "default", anew(story, at(story, 6)), by=ADMIN)
-    assert any("this announces broken glass" in each for each in created.warnings), created.warnings
+    assert any("this announces break-glass" in each for each in created.warnings), created.warnings

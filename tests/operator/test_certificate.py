@@ -107,7 +107,7 @@ async def test_it_is_said_until_when_it_is_good(world):
     await world.round()
     assert (world.condition().holds, world.condition().message) == (
         True,
-        "The webhook's certificate is good until 2027-02-20.",
+        "The webhook's certificate is valid until 2027-02-20.",
     )
     assert world.ends == (world.clock.now() + LIFE).timestamp()
 

@@ -71,7 +71,7 @@ def test_a_reviewer_gets_no_token_of_anothers_agent():
         secret(BOB, "kiro", "UPDATE"),
     ):
         [said] = refusals(ALL, asked)
-        assert "ask a sponsor of this agent" in said
+        assert "Ask a sponsor of this agent" in said
 
 
 def test_a_sponsor_does_under_each_username():
@@ -202,7 +202,7 @@ def test_an_agent_becomes_no_other(ask):
         assert refusals(built, ask(user, name)) == []
     for user, name in ((ROGUE, "kiro"), (KIRO, "rogue")):
         [said] = refusals(built, ask(user, name))
-        assert "could then sign alone" in said
+        assert "could then approve their own agent" in said
     for user in (ADMIN, ALICE, BOB, DEPLOYER, KUBELET):
         assert refusals(built, ask(user, "kiro")) == []
 

@@ -33,7 +33,7 @@ def test_no_pod_runs_under_one_whoever_asks(user):
         return Ask(user, "CREATE", "pods", object=pod, namespace="kube-system", name="x")
 
     [said] = refusals(ALL, running("namespace-controller"))
-    assert "Pods may not run under the account" in said
+    assert "Pods may not use the ServiceAccount" in said
     assert refusals(ALL, running("coredns")) == []
     assert refusals(ALL, replace(running("namespace-controller"), namespace="shop")) == []
 

@@ -73,7 +73,7 @@ def test_agents_write_none_that_deletes_its_disk(group, resource, policy):
     """A new one may name somebody's disk; its claim is gone, or it is deleted at once."""
     for old in (None, "Retain"):
         [said] = _written(resource, policy, "Delete", old, group=group)
-        assert f"leave spec.{policy} at Retain" in said
+        assert f"Keep spec.{policy} at Retain" in said
         assert _written(resource, policy, "Retain", old, group=group) == []
         for user in (ALICE, DEPLOYER):
             assert _written(resource, policy, "Delete", old, user=user, group=group) == []
@@ -143,7 +143,7 @@ def test_agents_take_no_ordinal_from_one_that_drops_their_claims(replicas, start
         group="apps",
     )
     [said] = refusals(ALL, asked)
-    assert "whenScaled to Retain first" in said
+    assert "whenScaled to Retain, then" in said
     assert (
         refusals(
             ALL, replace(asked, old=_set_of(3, "Retain"), object=_set_of(replicas, "Retain", start))

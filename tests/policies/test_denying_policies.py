@@ -479,7 +479,7 @@ class TestAgents:
         old = thing(spec={"persistentVolumeReclaimPolicy": "Retain"})
         new = thing(spec={"persistentVolumeReclaimPolicy": "Delete"})
         assert (
-            "delete their disk"
+            "delete its disk"
             in refusals(ALL, Ask(KIRO, "UPDATE", "persistentvolumes", object=new, old=old))[0]
         )
 
@@ -623,7 +623,7 @@ class TestGuardsGuardEachOther:
 
         assert asked({"conversion": {"strategy": "None"}}) == []
         assert (
-            "no conversion webhook"
+            "may not have a conversion webhook"
             in asked({"conversion": {"strategy": "Webhook", "webhook": {}}})[0]
         )
 

@@ -12,7 +12,7 @@ from tests.support.admission import Ask, refusals
 from tests.support.objects import environment, person
 
 CLOSED = environment(registration=Registration.CLOSED)
-STUCK = "too few people are left to sign for another Reviewer"
+STUCK = "too few reviewers are left"
 
 
 def reviewer(name, keys=({"name": "main"},)):
@@ -35,10 +35,10 @@ def deleting(name):
         ("alice bob carol dave", ""),
         (
             "alice bob carol",
-            "without bob, 2 of the registered people can sign in the environment default. If you remove one more, ",
+            "without bob, 2 of the reviewers can approve in the environment default. If you remove one more, ",
         ),
         ("alice bob", STUCK),
-        ("ALICE bob carol", "without bob, 1 of the registered people can sign"),
+        ("ALICE bob carol", "without bob, 1 of the reviewers can approve"),
         ("bob", STUCK),
     ],
 )

@@ -232,6 +232,8 @@ class TestANamespaceOfAgentsAlone:
                 AGENTS_ONLY, Ask(user, "UPDATE", "namespaces", object=marked, old=namespace("ci"))
             )
             assert (
-                any("turns all accounts in a namespace into agents" in each for each in refused)
+                any(
+                    "marks all ServiceAccounts of a namespace as agents" in each for each in refused
+                )
                 is held
             )

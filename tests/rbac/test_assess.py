@@ -279,7 +279,7 @@ def test_another_binding_never_lessens_what_an_agent_could_do(some, one):
 def test_a_sentence_names_what_grants_it_and_what_helps():
     assert of(MINT, within="shop").open[0].sentence == (
         "CanMintTokens in shop: it may create tokens of other ServiceAccounts. Granted by RoleBinding/b in shop (ClusterRole/r). "
-        "Remedy: take away create on serviceaccounts/token, or name those accounts in the AgentIdentity."
+        "Remedy: remove create on serviceaccounts/token, or list those ServiceAccounts in the AgentIdentity."
     )
     named = rule("impersonate", "users", names="a b c d")
     assert of(named).open[0].sentence.startswith("CanImpersonate for a, b, c and 1 more: ")

@@ -65,5 +65,7 @@ def test_the_signature_of_an_earlier_request() -> None:
 
 def test_anything_else() -> None:
     sentence = refused("something else")
-    assert "another text was signed, or a .sig file of an earlier one was kept" in sentence
+    assert (
+        "another text was signed, or the .sig file is left over from an earlier request" in sentence
+    )
     assert f"{REQUEST.meta.name} -o jsonpath='{{.spec.statement}}' > statement.txt" in sentence

@@ -62,7 +62,7 @@ def test_what_a_browser_signs_on_our_page(phone, flags, more):
         ({"more": "garbage"}, "not JSON"),
         ({"extensions": b"x"}, "extensions"),
         ({"flags": USER_VERIFIED}, "without a touch"),
-        ({"flags": USER_PRESENT}, "did not check who used it"),
+        ({"flags": USER_PRESENT}, "did not verify its user"),
         ({"flags": USER_PRESENT | USER_VERIFIED | 0x40}, "flags 0x45"),
     ],
 )
@@ -111,5 +111,5 @@ def test_a_passkey_signs_as_a_passkey_alone(phone):
 
 
 def test_ed25519_passkeys_are_unknown_to_openssh():
-    with pytest.raises(KeyRefused, match="OpenSSH knows no passkeys"):
+    with pytest.raises(KeyRefused, match="OpenSSH does not support passkeys"):
         parse_public_key(SoftwareAuthenticator("ed25519", HOST).public_key)

@@ -161,7 +161,7 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
         unreadable,
         "not one line",
     )
-    yield "only a type", kind, unreadable, "only its type"
+    yield "only a type", kind, unreadable, "only the key type"
     yield "too long", good.strip() + " " + "x" * 16384, unreadable, "longer than 16384"
     yield "a private key", sshkeygen.pair("ed25519").path.read_text(), unreadable, "count as leaked"
     yield (
@@ -174,18 +174,18 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
         "options before it",
         f'restrict,from="10.0.0.0/8 ,::1" {good}',
         unreadable,
-        "::1\"' stands before it",
+        "::1\"' precedes the key",
     )
     yield (
         "a host before it",
         f"github.com {good}",
         unreadable,
-        "'github.com' stands before it, and options, hosts or users mean nothing",
+        "'github.com' precedes the key, but options, hosts and users are not supported",
     )
-    yield "a byte order mark before it", f"\ufeff{good}", unreadable, r"'\ufeff' stands before it"
-    yield "no type", text, unreadable, "its type is missing"
+    yield "a byte order mark before it", f"\ufeff{good}", unreadable, r"'\ufeff' precedes the key"
+    yield "no type", text, unreadable, "key type before AAAA is missing"
     yield "a fingerprint", parse_public_key(good).fingerprint, unreadable, "a fingerprint"
-    yield "the name of its file", "~/.ssh/id_ed25519.pub", unreadable, "the name of a file"
+    yield "the name of its file", "~/.ssh/id_ed25519.pub", unreadable, "this is a file name"
 
     yield "base64 cut short", f"{kind} {text[:-1]}", unreadable, "not base64"
     yield (
@@ -195,7 +195,7 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
         "not base64",
     )
     yield "base64 with padding behind it", f"{kind} {text}====", unreadable, "base64"
-    yield "base64 with loose bits", line_with_loose_bits(), unreadable, "more than one reading"
+    yield "base64 with loose bits", line_with_loose_bits(), unreadable, "not canonical"
     yield "base64 of the web", f"{kind} {text[:-1]}_", unreadable, "not base64"
     yield (
         "base64 with a letter of another alphabet",
@@ -206,7 +206,7 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
     yield "a lone surrogate", f"{kind} \ud800{text[1:]}", unreadable, "not base64"
 
     yield "a blob that ends early", public_line(blob[:-1]), unreadable, "ends too early"
-    yield "a blob that goes on", public_line(blob + b"\0"), unreadable, "follows its end"
+    yield "a blob that goes on", public_line(blob + b"\0"), unreadable, "trailing data"
     yield "a blob with a length of 4 GiB", spelled(kind, b"\xff" * 40), unreadable, "ends too early"
     yield "an empty blob", f"{kind} ====", unreadable, "base64"
     yield (
@@ -273,14 +273,14 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
         "rsa-2048",
         sshkeygen.pair("rsa-2048").public_key,
         weak,
-        "2048 bits, and 3072 is the least",
+        "2048 bits, and the minimum is 3072",
     )
     yield "rsa of 3071 bits", rsa(modulus=2**3071 - 1), weak, "3071 bits"
     yield (
         "rsa of 16385 bits",
         rsa(modulus=2**16385 - 1),
         unsupported,
-        "16385 bits, and 16384 is the most",
+        "16385 bits, and the maximum is 16384",
     )
     yield "rsa of one bit", rsa(modulus=1), weak, "1 bits"
     yield "rsa with an even modulus", rsa(modulus=2**3072 - 2), weak, "even modulus"
@@ -363,13 +363,13 @@ def cases() -> Iterator[tuple[str, str, KeyFault, str]]:
         "ecdsa with a tiny coordinate",
         ecdsa(b"\x04" + (5).to_bytes(32, "big") + bytes.fromhex(P256_Y_OF_5)),
         weak,
-        "outside the bounds",
+        "outside the valid range",
     )
     yield (
         "ecdsa with a coordinate beyond the order",
         ecdsa(b"\x04" + b"\xff" * 64),
         weak,
-        "outside the bounds",
+        "outside the valid range",
     )
     yield (
         "ecdsa on the wrong curve",

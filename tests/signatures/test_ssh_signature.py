@@ -264,7 +264,7 @@ def test_sha1_is_weak() -> None:
 
 @pytest.mark.parametrize(
     ("name", "part"),
-    [("rsa-2048", "2048 bits, and 3072 is the least"), ("dsa", "DSA keys are too weak")],
+    [("rsa-2048", "2048 bits, and the minimum is 3072"), ("dsa", "DSA keys are too weak")],
 )
 def test_weak_keys(name: str, part: str) -> None:
     pair = sshkeygen.pair(name)
@@ -366,14 +366,14 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
     yield "a public key", sshkeygen.pair("ed25519").public_key, bad, "does not begin with"
     blob = parts.blob() + b"x" * (1 + -len(parts.blob()) % 3)
     loose = armor(blob).replace("A==\n", "B==\n")
-    yield "loose bits in its base64", loose, bad, "more than one reading"
+    yield "loose bits in its base64", loose, bad, "not canonical"
     yield "padding in the middle", lines(head, "U1NIU0lH=", *body, foot), bad, "not base64"
 
     yield "other magic", replace(parts, magic=b"SSHSIg").armored(), bad, "not an SSHSIG"
     yield "version 0", replace(parts, version=0).armored(), unsupported, "version 0"
     yield "version 2", replace(parts, version=2).armored(), unsupported, "version 2"
-    yield "reserved data", replace(parts, reserved=b"x").armored(), unsupported, "reserved data"
-    yield "something behind it", replace(parts, tail=b"\0").armored(), bad, "follows its end"
+    yield "reserved field", replace(parts, reserved=b"x").armored(), unsupported, "reserved field"
+    yield "something behind it", replace(parts, tail=b"\0").armored(), bad, "trailing data"
     yield "no namespace", replace(parts, namespace=b"").armored(), bad, "no namespace"
     yield (
         "a namespace with a NUL",
@@ -399,7 +399,7 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
         "a key with a tail",
         replace(parts, key=parts.key + b"\0").armored(),
         bad,
-        "follows its end",
+        "trailing data",
     )
     certificate = sshkeygen.certificate(sshkeygen.pair("ed25519"), sshkeygen.pair("ecdsa-256"))
     yield (
@@ -431,13 +431,13 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
         "a tail inside",
         replace(parts, inner=parts.inner + b"\0").armored(),
         bad,
-        "follows its end",
+        "trailing data",
     )
     yield (
         "flags on a plain key",
         replace(parts, inner=parts.inner + b"\1\0\0\0\1").armored(),
         bad,
-        "follows its end",
+        "trailing data",
     )
     for algorithm in (
         "ssh-ed448",
@@ -482,7 +482,7 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
         "a hardware signature with a tail",
         replace(sk, inner=sk.inner + b"\0").armored(),
         bad,
-        "follows its end",
+        "trailing data",
     )
 
     p256 = take_apart(sshkeygen.pair("ecdsa-256").sign(MESSAGE, APPROVE))
@@ -505,7 +505,7 @@ def malformed() -> Iterator[tuple[str, str, SignatureFault, str]]:
         "a third number",
         replace(p256, inner=ecdsa_inner(r, s, ssh_mpint(1))).armored(),
         bad,
-        "follows its end",
+        "trailing data",
     )
     negative = ssh_string("ecdsa-sha2-nistp256") + ssh_string(
         ssh_string(b"\x80" + bytes(31)) + ssh_mpint(s)

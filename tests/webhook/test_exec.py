@@ -9,7 +9,7 @@ from countersign.decision.response import Reason
 from tests.support.objects import user
 from tests.support.replicas import KIRO_USER
 
-NODE, ANOTHER = "reach into their node", "pods of another agent"
+NODE, ANOTHER = "have host access", "pods of another agent"
 
 
 def enter(story, spec=None, *, by=KIRO_USER, namespace="payments", name="app"):
@@ -33,7 +33,7 @@ def test_a_pod_that_reaches_into_its_node_is_closed_to_agents_alone(story):
     allowed, said = enter(story, {"hostPID": True})
     assert not allowed
     assert (
-        f'NOT ALLOWED. Not entered: pods "payments/app" on prod-eu-1. Agents may not enter pods that {NODE}'
+        f'NOT ALLOWED. No access: pods "payments/app" on prod-eu-1. Agents may not exec into pods that {NODE}'
         in said
     )
     assert enter(story, by=user("erin@example.com")) == (True, "")

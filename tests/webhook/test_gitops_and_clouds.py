@@ -58,7 +58,7 @@ def test_the_dry_run_of_a_setting_passes_and_the_real_request_waits(story, monke
         Reason.DRY_RUN,
         "allow",
     )
-    assert "would be held until 2 people have signed" in answer.warnings[0]
+    assert "would need 2 approvals" in answer.warnings[0]
     assert story.world.requests() == []
     request = request_in(story.write(*write, by=by))
     assert request in tried(story, monkeypatch, *write, by=by).warnings[0]

@@ -49,12 +49,10 @@ def test_past_the_limit_nothing_is_opened_and_the_refusal_says_so(story, small):
         "TOO MANY OPEN CHANGE REQUESTS: tell the person you work for, and end this task here."
     )
     assert (
-        'Not deleted: namespace "team-4" on prod-eu-1. Countersign has opened no change request for it'
+        'Not deleted: namespace "team-4" on prod-eu-1. No change request was created for it'
         in first
     )
-    assert second.startswith(
-        "3 change requests of this requester wait for human signatures. The limit is 3."
-    )
+    assert second.startswith("3 change requests of this requester are pending, and the limit is 3.")
     assert all(request.meta.name in answer.message for request in story.world.requests())
     assert answer.audit["reason"] == "Limited"
     assert answer.audit["agents"] == "kiro"
@@ -292,7 +290,7 @@ def test_minted_accounts_of_one_identity_share_a_bound(story, small):
         for number in range(17)
     ]
     assert reasons(answers) == [Reason.PENDING] * 15 + [Reason.LIMITED] * 2
-    assert "15 change requests of the agent identity crowd wait" in answers[-1].message
+    assert "15 change requests of the AgentIdentity crowd are pending" in answers[-1].message
 
 
 def test_all_requesters_together_are_bounded(story):
@@ -304,7 +302,7 @@ def test_all_requesters_together_are_bounded(story):
         for number in range(52)
     ]
     assert reasons(answers) == [Reason.PENDING] * 50 + [Reason.LIMITED] * 2
-    assert "50 change requests of all requesters together wait" in answers[-1].message
+    assert "50 change requests of all requesters together are pending" in answers[-1].message
 
 
 def test_a_human_past_the_limit_reads_the_same_facts(story, small):

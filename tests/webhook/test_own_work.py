@@ -228,11 +228,11 @@ def test_the_refusal_says_whose_work_it_is(story):
     put(story, "deployments", "erins", within="preview", by=ERIN)
     for _ in range(2):
         assert (
-            '"erins" goes with it, and erin@example.com made that.'
+            '"erins" is deleted with it, and was created by erin@example.com.'
             in story.delete("preview").message
         )
     assert (
-        "erin@example.com made it."
+        "It was created by erin@example.com."
         in delete(story, "deployments", "erins", within="preview").message
     )
 

@@ -63,7 +63,7 @@ def test_more_to_lose_than_was_signed_for(story):
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
     answer = story.delete()
     assert answer.reason is Reason.PENDING
-    assert "the deletion would now destroy more than people signed for" in answer.message
+    assert "the deletion would now destroy more than was approved" in answer.message
     assert [request.round for request in story.world.requests()] == [1, 2]
     assert story.world.requests()[1].losses.volumes == 1
 
@@ -149,7 +149,7 @@ def test_a_signature_from_before_a_change_of_the_target_does_not_fit_and_the_age
         assert answer.reason is Reason.PENDING
         assert request_in(answer) != first
         assert (
-            f"The previous round has ended: people signed {first}, but the target has changed since that request."
+            f"The previous round has ended: {first} was approved, but the object has changed since then."
             in answer.message
         )
     assert "previous round" not in delete("api").message, "nobody has signed for that one"
@@ -165,7 +165,7 @@ def test_nobody_signs_for_the_deletion_of_what_was_changed_since(story):
     )
     answer = story.sign(request)
     assert (answer.allowed, answer.audit["fault"]) == (False, "RequestEnded")
-    assert "web was changed after somebody had asked to delete it" in answer.message
+    assert "web was changed after the request to delete it" in answer.message
     story.main.live.broken = "target"
     assert story.sign(request, "carol").allowed, (
         "we may have no right to read it; the deletion is compared all the same"

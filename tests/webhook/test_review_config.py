@@ -40,7 +40,7 @@ def test_agents_never_write_them(story, plural, name, change):
     )
     answer = story.write(plural, name, change, by=KIRO_USER)
     assert (answer.allowed, answer.reason) == (False, Reason.FORBIDDEN)
-    assert "with or without signatures" in answer.message
+    assert "even with approval" in answer.message
     assert story.world.requests() == []
 
 
@@ -105,7 +105,7 @@ def test_a_generated_name_is_refused_where_it_would_have_to_be_signed_for(story)
             {"sponsors": ["alice"], "subjects": [{"kind": "User", "name": "bob@example.com"}]},
             "is also the Reviewer bob",
         ),
-        ("reviewers", reviewer_spec("bob"), "Only one person may have a username"),
+        ("reviewers", reviewer_spec("bob"), "Remove it from one of the two Reviewers"),
         ("protectedenvironments", {"protectFrom": "Nobody"}, "protectFrom"),
     ],
 )
@@ -136,7 +136,7 @@ def test_more_signatures_than_people(story):
         by=ADMIN,
     )
     assert early.allowed
-    assert "9 must sign here, and 3 could" in early.warnings[0]
+    assert "required is 9, and the number of eligible reviewers is 3" in early.warnings[0]
     story.change("protectedenvironments", "default", **CLOSED)
     late = story.write(
         "protectedenvironments",
@@ -193,23 +193,28 @@ def test_whoever_writes_is_told_whose_key_it_is_and_what_is_taken_away(story):
     registered = story.write("reviewers", "dave", reviewer_spec("dave"), by=ADMIN)
     assert registered.allowed
     assert any(
-        "from now on dave signs with" in warning and "SHA256:" in warning
+        "dave can now approve with the key" in warning and "SHA256:" in warning
         for warning in registered.warnings
     ), registered.warnings
     weakened = story.write("protectedenvironments", "default", spec(mode="Audit"), by=ADMIN)
     assert weakened.allowed
-    assert "countersign: this removes protection: it only audits" in weakened.warnings
+    assert "countersign: this removes protection: it changes to Audit mode" in weakened.warnings
 
 
 def test_what_is_refused_would_and_does_not(story):
     story.change("protectedenvironments", "default", protectFrom="People", **CLOSED)
     for plural, name, change, told in (
-        ("reviewers", "dave", reviewer_spec("dave"), "dave would sign with main SHA256:"),
+        (
+            "reviewers",
+            "dave",
+            reviewer_spec("dave"),
+            "dave could approve with the key main SHA256:",
+        ),
         (
             "protectedenvironments",
             "default",
             spec(mode="Audit"),
-            "this would remove protection: it only audits",
+            "this would remove protection: it changes to Audit mode",
         ),
     ):
         refused = story.write(plural, name, change, by=ADMIN)
@@ -229,7 +234,9 @@ def test_a_dry_run_would_too(story):
         )
     )
     assert answer.allowed
-    assert any("dave would sign with" in warning for warning in answer.warnings), answer.warnings
+    assert any("dave could approve with the key" in warning for warning in answer.warnings), (
+        answer.warnings
+    )
 
 
 def test_a_field_without_effect_is_taken_and_named(story):

@@ -151,7 +151,7 @@ def test_a_request_names_all_environments_that_hold_what_goes(story):
 def test_a_dry_run_writes_nothing(story):
     answer = story.delete(dry_run=True)
     assert (answer.allowed, answer.reason) == (False, Reason.DRY_RUN)
-    assert "writes no change request" in answer.message
+    assert "creates no change request" in answer.message
     assert story.world.requests() == []
     request = request_in(story.delete())
     assert request in story.delete(dry_run=True).message
@@ -169,7 +169,7 @@ def test_a_dry_run_names_the_touch_that_would_do(story):
     key = {"name": "yubikey", "publicKey": SoftwareAuthenticator("ed25519").public_key}
     story.change("reviewers", "alice", confirmingKeys=[key])
     assert (
-        "or until you have touched your confirming key"
+        "or your own confirmation with a confirming key"
         in story.delete(by=alice, dry_run=True).message
     )
     assert "touched" not in story.delete(dry_run=True).message

@@ -22,9 +22,11 @@ from countersign.policies.matching import USERNAME
 from countersign.rbac.assess import user_of
 from countersign.rbac.privileged_accounts import BUILT_IN, KUBE_SYSTEM, agent_accounts
 
-STRONGER: Final = "may do more than Countersign allows agents, or can take over such an account"
-APPLY: Final = "Give the file to the person you work for, who runs: kubectl apply -f FILE"
-KEEP_ACCOUNT: Final = f"Leave the account as it is, since the program may need its rights. {APPLY}"
+STRONGER: Final = (
+    "has more permissions than agents may have, or can take over a ServiceAccount that does"
+)
+APPLY: Final = "Ask the person you work for to apply this manifest (kubectl apply -f FILE)."
+KEEP_ACCOUNT: Final = f"Do not switch to another ServiceAccount, because the workload may need these permissions. {APPLY}"
 _IN_ITS_NODE: Final = reaches_node(named("pod"))
 
 
@@ -49,7 +51,7 @@ def agent_of(user: UserInfo, snapshot: Snapshot) -> Agent | None:
 
 
 def workload(case: Case) -> Finding:
-    if closed := always_denied(case, "run anything under"):
+    if closed := always_denied(case, "run workloads as"):
         return f"{closed} {KEEP_ACCOUNT}"
     if not is_privileged(case):
         return None
@@ -58,17 +60,17 @@ def workload(case: Case) -> Finding:
 
 def without_name(request: Request) -> str:
     if not request.name and text(request.object, "metadata", "generateName"):
-        return "People must sign for this workload, and cannot sign for a generated name. Set metadata.name, and send it again."
+        return "This workload requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
     return ""
 
 
 def token(case: Case) -> Finding:
     if closed := always_denied(case, "get tokens of"):
-        return f"{closed} If a token is needed, the person you work for runs: kubectl -n {case.request.namespace} create token {case.account}"
+        return f"{closed} If a token is needed, ask the person you work for to run: kubectl -n {case.request.namespace} create token {case.account}"
     if not is_privileged(case):
         return None
     if mapping(case.request.object, "spec").get("expirationSeconds", acts.HOUR) > acts.HOUR:
-        return "People must sign for this token, and can sign for one hour at most. Ask for a shorter one (--duration=1h)."
+        return "This token requires approval, which is possible only for tokens of up to one hour. Request a shorter one (--duration=1h)."
     return acts.token(case)
 
 
@@ -76,22 +78,22 @@ def lasting_token(case: Case) -> Finding:
     if closed := always_denied(case, "get tokens of"):
         return f"{closed} {APPLY}"
     if is_privileged(case):
-        return f"A token in a Secret never ends, so nobody can sign for one of the ServiceAccount {case.account}. Ask for a token of one hour."
+        return f"Tokens of the ServiceAccount {case.account} require approval, and a token in a Secret cannot be approved because it never expires. Request a one-hour token instead."
     return None
 
 
 def entering(case: Case) -> Finding:
     if case.read is None:
-        return "There is no such pod. Read the list of pods again."
+        return "There is no such pod. List the pods again to find its current name."
     namespace = case.request.namespace
     instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {case.request.name} -- sh"
     if _IN_ITS_NODE.of({"pod": mapping(case.read, "spec")}):
-        return f"Agents may not enter pods that reach into their node, which holds the credentials of all its pods. {instead}"
-    if closed := always_denied(case, "enter pods of"):
+        return f"Agents may not exec into pods that have host access, because the node holds the credentials of all its pods. {instead}"
+    if closed := always_denied(case, "exec into pods of"):
         return f"{closed} {instead}"
     if not case.strength.deep.isdisjoint({namespace, "*"}):
         if acts.has_secrets(mapping(case.read, "spec")):
-            return f"Agents may not enter pods that hold Secrets next to an account that {STRONGER}. {instead}"
+            return f"Agents may not exec into pods that use Secrets, in a namespace with a ServiceAccount that {STRONGER}. {instead}"
         return acts.entering(case)
     return acts.entering(case) if is_privileged(case) else None
 
@@ -111,7 +113,7 @@ def always_denied(case: Case, deed: str) -> str:
     if other is not None and not (
         isinstance(case.who, Agent) and set(case.who.identities) <= set(other.identities)
     ):
-        return f"Agents may not {deed} another agent, since the person you work for could then sign alone."
+        return f"Agents may not {deed} another agent, because a sponsor could then approve their own agent's changes."
     if not is_privileged(case):
         return ""
     further = {

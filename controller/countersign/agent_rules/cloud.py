@@ -20,7 +20,7 @@ from countersign.kube.terms import Term
 from countersign.presentation.cloud import LASTS
 from countersign.signatures.statement import change_lines
 
-TRUSTED: Final = "A cloud trusts this ServiceAccount"
+TRUSTED: Final = "This ServiceAccount has access to a cloud account"
 _USE: Final = "Use: kubectl countersign cloud ACCOUNT -- COMMAND"
 _ALL: Final = "With this login it can do all that the role may."
 _NO_SETTINGS: Final = (f"{GROUP}/", "kubectl.kubernetes.io/last-applied-configuration")
@@ -33,9 +33,9 @@ def is_trusted(account: Term) -> Callable[[Known], str]:
 def token(case: Case) -> Finding:
     entries, spec = _entries(case), mapping(case.request.object, "spec")
     if not any(list(items(spec, "audiences")) == [each.audience] for each in entries):
-        return f"{TRUSTED}, so people can sign only for tokens with the audience {entries[0].audience}. {_USE}"
+        return f"{TRUSTED}, so reviewers can approve only tokens with the audience {entries[0].audience}. {_USE}"
     if spec.get("expirationSeconds", acts.HOUR) > TOKEN.total_seconds():
-        return f"{TRUSTED}, so people can sign only for tokens of {render_duration(TOKEN)}. {_USE}"
+        return f"{TRUSTED}, so reviewers can approve only tokens that last {render_duration(TOKEN)}. {_USE}"
     intent = parse_intent(text(case.request.object, "metadata", "annotations", ANNOTATION_INTENT))
     if intent is None:
         return f"{TRUSTED}, and the annotation {ANNOTATION_INTENT} cannot be read. {_USE}"
@@ -98,7 +98,7 @@ def _counted(counts: Mapping[str, int]) -> str:
 
 
 def lasting_token(_: Case) -> Finding:
-    return f"{TRUSTED}, and a token in a Secret never ends. {_USE}"
+    return f"{TRUSTED}, and a token in a Secret never expires, so it cannot be approved. {_USE}"
 
 
 def workload(case: Case) -> Finding:

@@ -21,7 +21,7 @@ FLUX_AS_ADMIN: Final = (
 )
 ARGO_CD_AS_ADMIN: Final = f"Agents may not change what Argo CD applies or prunes, since Argo CD may act as cluster-admin. {IN_GIT}"
 SOURCE: Final = f"Agents may not change a source from which Flux may deploy with more permissions than agents have. {IN_GIT}"
-RESUME: Final = "Resuming what somebody else suspended requires approval, and nobody can approve it now. Ask the person you work for to resume it."
+RESUME: Final = "Resuming an object that somebody else suspended requires approval, which Countersign cannot request now. Ask the person you work for to resume it."
 
 
 def source(case: Case) -> Finding:

@@ -20,10 +20,8 @@ from countersign.rbac.bypasses import Right
 from countersign.rbac.objects import parse_binding, parse_role
 from countersign.rbac.privileged_accounts import LEADING, grave, role_of
 
-_TOO_MUCH: Final = "roles with rights that Countersign refuses agents, or that lead to such rights. Leave the rights as they are, since a program may need them."
-WRITES: Final = (
-    f"Agents may not write {_TOO_MUCH} Try operators with --dry-run=server first. {APPLY}"
-)
+_TOO_MUCH: Final = "roles that grant permissions which agents may not have, directly or indirectly. Do not remove permissions to get past this, because a workload may need them."
+WRITES: Final = f"Agents may not write {_TOO_MUCH} If you are installing an operator, test the rest with --dry-run=server first, so that it is not left half installed. {APPLY}"
 BINDS: Final = f"Agents may not bind {_TOO_MUCH} {APPLY}"
 _LABELS, _OLD_LABELS = (tree.at("metadata.labels", {}) for tree in (NEW, OLD))
 

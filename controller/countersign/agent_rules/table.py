@@ -93,8 +93,8 @@ _FOR_AGENTS: Final = (
     Row(
         "NewOwner",
         [MARKED, *rules_for([kind for kind in (*KEPT, *DEPLOYERS) if kind != NAMESPACES], _CREATE)],
-        "Agents may not add ownerReferences to existing objects, or to new objects that hold data: deleting the owner would delete these "
-        "objects without signatures. Do not change metadata.ownerReferences, or leave it out.",
+        "Agents may not add ownerReferences to existing objects, or to new objects that hold data: deleting the owner would delete these objects without approval. "
+        "Retry without changing metadata.ownerReferences.",
         data_deletion.GAINS_OWNER,
         in_audit=True,
     ),
@@ -117,22 +117,22 @@ _FOR_AGENTS: Final = (
     Row(
         "Status",
         [STATUSES, *rules_for(_FLUX_STATUSES, _UPDATE)],
-        "Agents may not write the status of this kind, since controllers act on it. Leave that to the controllers.",
+        "Agents may not write the status of this kind, since controllers act on it. Change the object's spec instead.",
         ~RESOURCE.among(_SIGNING),
         in_audit=True,
     ),
     Row(
         "ReclaimPolicy",
         [Rule("", _VOLUMES, _WRITE)],
-        "Agents may not write volumes that delete their disk: leave spec.persistentVolumeReclaimPolicy at Retain. "
-        "Ask the person you work for to change it.",
+        "Agents may not make a PersistentVolume delete its disk. "
+        "Keep spec.persistentVolumeReclaimPolicy at Retain, or ask the person you work for to change it.",
         data_deletion.LOSES_DISK,
         in_audit=True,
     ),
     Row(
         "VolumeClaim",
         [Rule("", _VOLUMES, _UPDATE)],
-        "Agents may not change the claim of a volume, since Kubernetes deletes the disk of a released volume. "
+        "Agents may not change which PVC a PersistentVolume is bound to, since Kubernetes deletes the disk of a released volume. "
         "Keep spec.claimRef as it is (kubectl apply does), or ask the person you work for to change it.",
         data_deletion.LOSES_CLAIM,
         in_audit=True,
@@ -140,16 +140,16 @@ _FOR_AGENTS: Final = (
     Row(
         "SnapshotPolicy",
         rules_for(_SNAPSHOTS, _WRITE),
-        "Agents may not write snapshot contents that delete their snapshot: leave spec.deletionPolicy at Retain. "
-        "Ask the person you work for to change it.",
+        "Agents may not make a VolumeSnapshotContent delete its snapshot. "
+        "Keep spec.deletionPolicy at Retain, or ask the person you work for to change it.",
         data_deletion.set_to_delete("spec.deletionPolicy"),
         in_audit=True,
     ),
     Row(
         "ClaimRetention",
         _SETS,
-        f"Agents may not set a StatefulSet's {data_deletion.RETENTION} to Delete: its volume claims would be deleted without signatures. "
-        "Leave it at Retain.",
+        f"Agents may not set a StatefulSet's {data_deletion.RETENTION} to Delete: its PVCs would be deleted without approval. "
+        "Keep it at Retain.",
         either(
             *(
                 data_deletion.set_to_delete(f"spec.{data_deletion.RETENTION}.{when}")
@@ -161,8 +161,8 @@ _FOR_AGENTS: Final = (
     Row(
         "DropsClaims",
         _SETS,
-        "Scaling down would delete volume claims of this StatefulSet without signatures. "
-        f"Set {data_deletion.RETENTION}.whenScaled to Retain first: then the claims stay.",
+        "Scaling down would delete PVCs of this StatefulSet without approval. "
+        f"Set {data_deletion.RETENTION}.whenScaled to Retain, then scale again.",
         data_deletion.deletes(NEW, f"spec.{data_deletion.RETENTION}.whenScaled")
         & data_deletion.LOSES_REPLICAS,
         in_audit=True,
@@ -171,25 +171,25 @@ _FOR_AGENTS: Final = (
     Row(
         "NodeAccess",
         _WORKLOADS,
-        "Agents may not run pods that reach into the node (host namespaces, hostPath, privileged, capabilities such as SYS_ADMIN), "
+        "Agents may not run pods with host access (host namespaces, hostPath, privileged, capabilities such as SYS_ADMIN), "
         f"since the node holds the credentials of all its pods. {APPLY}",
         pods.POD.called("pod", pods.reaches_node) & pods.RUNS_ANEW,
     ),
     Row(
         "NodeVolume",
         [Rule("", _VOLUMES, _CREATE)],
-        f"Agents may not create volumes on a node's own file system (hostPath, local). {APPLY}",
+        f"Agents may not create PersistentVolumes on a node's own file system (hostPath, local). {APPLY}",
         NEW.has("spec.hostPath") | NEW.has("spec.local"),
     ),
     Row(
         "Kubelet",
         [Rule("", ["nodes/proxy"], _CONNECT)],
-        "Agents may not call a kubelet through the API server: use subresources of pods, such as pods/log.",
+        "Agents may not call a kubelet through the API server (nodes/proxy). Use subresources of pods, such as pods/log.",
     ),
     Row(
         "ControlPlane",
         [Rule("", ["pods/attach", "pods/exec", "pods/portforward"], _CONNECT)],
-        f"Agents may not enter the pods of the control plane, which hold its credentials. {_ASK}",
+        f"Agents may not exec into control plane pods, which hold the cluster's credentials. {_ASK}",
         _IN_KUBE_SYSTEM
         & NAME.starts("etcd-", "kube-apiserver-", "kube-controller-manager-", "kube-scheduler-"),
     ),
@@ -197,7 +197,7 @@ _FOR_AGENTS: Final = (
     Row(
         "ControllerToken",
         [_TOKENS, _SECRETS],
-        "Agents may not get tokens of built-in controllers, since no guard applies to such a ServiceAccount. Work with your own login.",
+        "Agents may not get tokens of built-in controllers, since Countersign does not check requests from such a ServiceAccount. Use your own credentials.",
         _IN_KUBE_SYSTEM
         & RESOURCE.equals("secrets")
         .then(_HOLDS_TOKEN.then(_SECRETS_ACCOUNT, ""), NAME)
@@ -228,7 +228,7 @@ _FOR_AGENTS: Final = (
                 _UPDATE,
             ),
         ],
-        f"Agents may not request, approve or sign certificates that work as a login. {_ASK}",
+        f"Agents may not request, approve or sign certificates that authenticate to the cluster. {_ASK}",
         ~IS_NEW
         | NEW.at("spec.signerName").starts(
             "kubernetes.io/kube-apiserver-client", "kubernetes.io/legacy-unknown"
@@ -323,7 +323,7 @@ _FOR_AGENTS: Final = (
     Row(
         "Workload",
         _WORKLOADS,
-        f"Agents may not run anything under {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
+        f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
         pods.RUNS_ANEW,
         accounts.workload,
         accounts.of_somebody(pods.ACCOUNT, asks=True),
@@ -332,7 +332,7 @@ _FOR_AGENTS: Final = (
     Row(
         "CustomWorkload",
         [Rule(*each, _WRITE) for each in pod_kinds.OF_OTHERS.items()],
-        f"Agents may not run anything under {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
+        f"Agents may not run workloads as {_OTHER_ACCOUNT} {KEEP_ACCOUNT}",
         IS_FLUX.then(NAMES_ACCOUNT & STEERS_FLUX, IS_NEW | changed("spec")),
         accounts.workload,
         accounts.of_somebody(pods.CUSTOM_ACCOUNT, asks=True),
@@ -341,7 +341,7 @@ _FOR_AGENTS: Final = (
     Row(
         "Exec",
         [Rule("", ["pods/attach", "pods/exec"], _CONNECT)],
-        f"Agents may not enter pods next to an account that {STRONGER}. {_ASK}",
+        f"Agents may not exec into pods in a namespace with a ServiceAccount that {STRONGER}. {_ASK}",
         judge=accounts.entering,
         reads=lambda request: Target("", "v1", "pods", request.name, request.namespace),
         account=named("read").at("spec.serviceAccountName", "default"),
@@ -349,7 +349,7 @@ _FOR_AGENTS: Final = (
 )
 
 _SIGNED_ONLY: Final = (
-    f"{cloud.TRUSTED}, so its use needs signatures, and nobody can sign now. {_ASK}"
+    f"{cloud.TRUSTED}, so using it requires approval, which Countersign cannot request now. {_ASK}"
 )
 
 
@@ -365,7 +365,7 @@ def _for_the_cloud(name: str, judge: Callable[[Case], Finding]) -> Row:
 UNKEPT_SECRET: Final = Row(
     "UnkeptSecret",
     [Rule("", ["secrets"], ("UPDATE", "DELETE"))],
-    f"Nobody can undo the end of this Secret's values, and nobody can sign for it now. {_ASK}",
+    f"Deleting or emptying this Secret cannot be undone, so it requires approval, which Countersign cannot request now. {_ASK}",
     secrets.ERASES,
     secrets.erasing,
     secrets.of_others,

@@ -176,7 +176,7 @@ def classify(request: Request) -> Classified:
         and not gives_an_owner
     ):
         return Misunderstood(
-            f"Countersign does not know how to decide on requests for {request.kind}/{request.subresource}."
+            f"Countersign has no rule for {request.kind}/{request.subresource}, so it should not have received this request. Ask your platform team to check its webhook configuration."
         )
     match request.operation:
         case Operation.DELETE if request.group != GROUP:
@@ -193,14 +193,16 @@ def classify(request: Request) -> Classified:
             return Countersigning()
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE | Operation.CONNECT:
             return Misunderstood(
-                f"Countersign does not know how to decide on {request.operation} of {request.kind}."
+                f"Countersign has no rule for {request.operation} of {request.kind}, so it should not have received this request. Ask your platform team to check its webhook configuration."
             )
 
 
 def deletion_of(request: Request) -> Deletion | Misunderstood:
     old = request.old_object
     if old is None or not request.target_name or not request.target_uid:
-        return Misunderstood("The deletion names no object with a UID, so nobody can sign for it.")
+        return Misunderstood(
+            "The deletion names no object with a UID, so nobody can approve it. Report this to your platform team."
+        )
     target = _target(request)
     row = KINDS.get(request.kind)
     return Deletion(
@@ -216,7 +218,7 @@ def _relabelling(request: Request) -> Relabelling | NotGuarded | Misunderstood:
     old, new = request.old_object, request.object
     if old is None or new is None or not request.target_uid:
         return Misunderstood(
-            "The update of a namespace does not contain both the old and the new object."
+            "The update of a namespace does not contain both the old and the new object. Report this to your platform team."
         )
     before, after = strings(old, "metadata", "labels"), strings(new, "metadata", "labels")
     if before == after:
@@ -288,7 +290,7 @@ def _setting(request: Request) -> Setting | Misunderstood:
         case Operation.CREATE if new is not None:
             if not request.target_name:
                 return Misunderstood(
-                    f"Give the new {request.kind} a name: people cannot sign for a generated one."
+                    f"Creating {request.kind} requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
                 )
             change = Change(new=digest_written(new), lines=change_lines({}, new))
         case Operation.UPDATE if old is not None and new is not None:
@@ -297,7 +299,7 @@ def _setting(request: Request) -> Setting | Misunderstood:
             change = Change(old=digest_deleted(old, generation=True), lines=change_lines(old, {}))
         case _:
             return Misunderstood(
-                f"The {request.operation} of {request.kind} does not contain the objects that it changes."
+                f"The {request.operation} of {request.kind} does not contain the objects that it changes. Report this to your platform team."
             )
     generated = (
         request.operation is Operation.CREATE

@@ -78,11 +78,12 @@ def setting_hold(
         case (None, ProtectedEnvironment() as after) if (
             change.operation is Operation.CREATE and _lets_others_register(None, after)
         ):
-            return SettingHold(hold(_all_of(snapshot), who, user), ("others may register people",))
-        case (AgentIdentity(), None) if change.kind == IDENTITIES:
             return SettingHold(
-                hold(_all_of(snapshot), who, user), ("an agent is no longer recognised",)
+                hold(_all_of(snapshot), who, user),
+                ("more identities may register Reviewers without approval",),
             )
+        case (AgentIdentity(), None) if change.kind == IDENTITIES:
+            return SettingHold(hold(_all_of(snapshot), who, user), ("an agent is unregistered",))
         case (AgentIdentity() as before, AgentIdentity() as after) if change.kind == IDENTITIES:
             weaker = weakening.of_identity(before, after)
             return SettingHold(hold(_all_of(snapshot), who, user), weaker) if weaker else _FREE
@@ -145,14 +146,14 @@ def notes(
         case AgentIdentity() if old is None:
             return (
                 _said_of(
-                    f"the agent {new.meta.name} {'is' if passes else 'would be'}",
+                    f"requests from these identities {'now' if passes else 'would'} count as the agent {new.meta.name}:",
                     (shown(each) for each in new.subjects),
                 ),
             )
         case ProtectedEnvironment() if old is None:
             lets = "lets" if passes else "would let"
             let_through = _said_of(
-                f"the environment {new.meta.name} {lets} through",
+                f"the environment {new.meta.name} {lets} these identities work without approval:",
                 (shown(each) for each in new.exceptions),
             )
             return (
@@ -179,10 +180,12 @@ def _keys_registered(old: Reviewer | None, new: Reviewer, *, passes: bool) -> tu
     if not added:
         return ()
     sentence = _said_of(
-        f"from now on {new.meta.name} signs with" if passes else f"{new.meta.name} would sign with",
+        f"{new.meta.name} can now approve with the key"
+        if passes
+        else f"{new.meta.name} could approve with the key",
         added,
     )
-    return (f"{sentence} (compare with ssh-keygen -l)",)
+    return (f"{sentence} (check the fingerprint with ssh-keygen -l)",)
 
 
 def _glass_announced(
@@ -191,9 +194,7 @@ def _glass_announced(
     if new.glass is None or (old is not None and old.glass == new.glass):
         return ()
     announces = "this announces" if passes else "this would announce"
-    return (
-        f"{announces} broken glass: {describe(new.glass)}. If you do not want this, remove spec.glass again",
-    )
+    return (f"{announces} break-glass: {describe(new.glass)}. To cancel it, remove spec.glass",)
 
 
 def _fingerprint(key: ReviewerKey) -> str:

@@ -77,7 +77,7 @@ def check_identity(
     people = snapshot.reviewers.values()
     known = set(snapshot.reviewers).union(*(reviewer.known_as for reviewer in people))
     warnings = [
-        f"The sponsor {sponsor!r} is not a registered Reviewer. If this person can sign under another name, they can sign for their own agent."
+        f"The sponsor {sponsor!r} is not a registered Reviewer. If this person is a Reviewer under another username, they could approve their own agent's requests: add this username to that Reviewer."
         for sponsor in new.sponsors
         if folded(sponsor) not in known
     ]
@@ -109,7 +109,7 @@ def check_reviewer(new: Reviewer, snapshot: Snapshot, now: datetime) -> Findings
     warnings = [
         *_mistakable_warnings(new.usernames, elsewhere),
         *(
-            f"The key {key.name!r} has expired already (notAfter)."
+            f"The key {key.name!r} has already expired, so it cannot approve anything. Set a later notAfter, or remove the key."
             for key in new.keys
             if key.not_after is not None and key.not_after <= now
         ),
@@ -129,11 +129,11 @@ def check_environment(
         is_stuck = new.approvals.required > len(people) or len(people) == len(snapshot.reviewers)
         who = "hardware key" if new.approvals.hardware_keys_only else "Reviewer"
         (errors if closed and is_stuck else warnings).append(
-            f"{new.approvals.required} must sign here, and {len(people)} could{' (' + ', '.join(people) + ')' if people else ''}. "
-            f"There must be one more, since nobody may sign for their own request or agent: first register another {who}, or require fewer."
+            f"spec.approvals.required is {new.approvals.required}, and the number of eligible reviewers is {len(people)}{' (' + ', '.join(people) + ')' if people else ''}. "
+            f"There must be one more than required, because nobody may approve their own request or their own agent's. Register another {who} first, or require fewer approvals."
         )
     errors.extend(
-        f"spec.except names {shown(exception)}, which is an agent. Exceptions never apply to agents: leave it out."
+        f"spec.except names {shown(exception)}, which is an agent. Agents cannot be exempted. Remove it from the list."
         for exception in new.exceptions
         for identity in snapshot.identities.values()
         if any(_overlap(exception, subject) for subject in identity.subjects)
@@ -149,13 +149,13 @@ def check_environment(
     ):
         errors.extend(_reopening_errors(snapshot))
     errors.extend(
-        f"spec.resources names {kind}, which is guarded already. Leave it out."
+        f"spec.resources names {kind}, which is already protected. Remove it from the list."
         for kind in new.resources
         if kind in BUILT_IN - DEPLOYERS or kind.group == GROUP  # stored environments list deployers
     )
     if new.protect_from is ProtectFrom.EVERYONE and _PODS in new.resources:
         errors.append(
-            "spec.resources names pods under protectFrom: Everyone. Kubelets have to delete pods, so no pod could ever end. Leave pods out, or protect from People."
+            "spec.resources names pods under protectFrom: Everyone. Kubelets could then never finish deleting a pod. Remove pods from the list, or set protectFrom: People."
         )
     return Findings(tuple(errors), tuple(warnings))
 
@@ -206,7 +206,7 @@ def _mistakable_warnings(names: Iterable[str], known: Iterable[str]) -> Iterator
     known = tuple(known)
     for name in names:
         if why := mistakable(name, known):
-            yield f"The name {name!a} {why}. Is this the name that you mean?"
+            yield f"The name {name!a} {why}. Check that it is spelled correctly."
 
 
 def _keys(keys: Iterable[ReviewerKey]) -> Iterator[tuple[PublicKey, datetime | None]]:
@@ -235,7 +235,7 @@ def _subject_errors(
     identity: AgentIdentity, snapshot: Snapshot, our_namespace: str
 ) -> Iterator[str]:
     if not identity.subjects:
-        yield "Name at least one subject."
+        yield "spec.subjects is empty. Add the agent's ServiceAccount, user or group."
     for subject in identity.subjects:
         named = shown(subject)
         if (
@@ -245,12 +245,12 @@ def _subject_errors(
         ):
             yield f'{named}: write the exact name of a ServiceAccount, or "*" for all accounts in its namespace.'
         if _locks_out(subject):
-            yield f"{named} would turn the cluster's own identities into agents. Name the agent's own account, user or group."
+            yield f"{named} would turn the cluster's own identities into agents. Name the agent's own ServiceAccount, user or group."
         if _is_ours(subject, our_namespace):
-            yield f"{named} is Countersign's own account, which cannot be an agent."
+            yield f"{named} is Countersign's own ServiceAccount, which cannot be an agent. Remove it from spec.subjects."
         if not identity.sponsor_from_username and (person := _same_as_a_person(subject, snapshot)):
             yield (
-                f"{named} is also the Reviewer {person}. Add `groups` or `extra` that only the agent's login has, "
+                f"{named} is also the Reviewer {person}. Add `groups` or `extra` that only the agent's credentials have, "
                 "or set sponsorFrom: Username."
             )
 
@@ -269,7 +269,7 @@ def _nobody_left(identity: AgentIdentity, snapshot: Snapshot) -> str:
         not {reviewer.meta.name, *reviewer.known_as} & sponsors for reviewer in able
     ):
         return ""
-    return f"Everybody who can sign is a sponsor of {identity.meta.name}, so nobody can approve its requests. Register another Reviewer."
+    return f"Every reviewer is a sponsor of {identity.meta.name}, so nobody can approve its requests. Register another Reviewer."
 
 
 def _locks_out(subject: Subject) -> bool:
@@ -340,13 +340,13 @@ def _username_errors(
     taken = {username: other.meta.name for other in others for username in other.known_as}
     for username in new.usernames:
         if owner := taken.get(folded(username)):
-            yield f"The username {username!r} belongs to the Reviewer {owner} already. Only one person may have a username, in upper or lower case."
+            yield f"The username {username!r} already belongs to the Reviewer {owner} (case is ignored). Remove it from one of the two Reviewers."
         if names_a_machine(username) or names_a_machine(folded(username)):
             yield f"The username {username!r} does not belong to a person. Register the name that `kubectl auth whoami` shows to that person. To register a ServiceAccount as an agent, use `add agent NAME --account NAMESPACE/NAME`."
         if isinstance(agent := snapshot.directory.identify(UserInfo(username)), Agent):
             if any(snapshot.identities[name].sponsor_from_username for name in agent.identities):
                 continue
-            yield f"The username {username!r} belongs to an agent ({', '.join(agent.identities)}). Agents may not sign."
+            yield f"The username {username!r} belongs to an agent ({', '.join(agent.identities)}). Agents cannot be reviewers: use a person's username."
 
 
 def _key_errors(
@@ -372,7 +372,7 @@ def _key_errors(
         if public.blob in seen:
             yield f"The keys {seen[public.blob]!r} and {key.name!r} are the same. Keep one."
         if public.blob in registered:
-            yield f"The key {key.name!r} belongs to the Reviewer {registered[public.blob]} already. Only one person may have a key."
+            yield f"The key {key.name!r} already belongs to the Reviewer {registered[public.blob]}. Reviewers cannot share a key: register another one."
         seen[public.blob] = key.name
 
 
@@ -397,11 +397,11 @@ def _confirming_key_errors(
         yield from passkey_errors(key, public, page, now)
         if not public.is_touched:
             yield (
-                f"The confirming key {key.name!r} is a file, which an agent with this person's login could use. "
-                "Register a key that somebody has to touch: make one with `ssh-keygen -t ed25519-sk`, or a passkey on Countersign's page."
+                f"The confirming key {key.name!r} is a software key, which an agent on this person's machine could use. "
+                "Register a key that needs a touch: a hardware key (`ssh-keygen -t ed25519-sk`), or a passkey from the web UI."
             )
         if public.blob in registered:
-            yield f"The confirming key {key.name!r} belongs to the Reviewer {registered[public.blob]} already. Only one person may have a key."
+            yield f"The confirming key {key.name!r} already belongs to the Reviewer {registered[public.blob]}. Reviewers cannot share a key: register another one."
 
 
 def _selector_errors(selector: Selector) -> Iterator[str]:
@@ -416,7 +416,7 @@ def _selector_errors(selector: Selector) -> Iterator[str]:
 def _reopening_errors(snapshot: Snapshot) -> Iterator[str]:
     """Registration closes for good. Deleting and recreating `default` must not reopen it."""
     if snapshot.reviewers or snapshot.requests:
-        yield "This environment would open registration again. Registration counts as closed while `default` is missing: write it with spec.registration: Closed."
+        yield "This would let people register Reviewers without approval again, because registration counts as closed while the ProtectedEnvironment `default` is missing. Create it with spec.registration: Closed."
 
 
 def _overlap(exception: Subject, subject: Subject) -> bool:

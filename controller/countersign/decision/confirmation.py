@@ -127,17 +127,17 @@ def check_confirmer(
     if by is None:
         raise ApprovalRefused(
             Fault.NOT_OWN,
-            f"Nobody can confirm {request.meta.name} by a touch: other people have to approve it. "
-            "Confirmations are for a person's own changes, where the environment accepts them, by a registered confirming key.",
+            f"The change request {request.meta.name} cannot be confirmed by its requester. Ask a reviewer to approve it. "
+            "You can confirm only your own change, with a registered confirming key, in an environment that sets peopleConfirm.",
         )
     if by.meta.name != name:
         raise ApprovalRefused(
             Fault.NOT_OWN,
-            f"Only {by.meta.name}, who asked for this change, can confirm it. You can approve or reject it.",
+            f"Only {by.meta.name}, who requested this change, can confirm it. You can approve or reject it.",
         )
     if now >= request.expires_at:
         raise ApprovalRefused(
             Fault.ENDED,
-            f"The change request {request.meta.name} expired at {timestamp(request.expires_at)}. Ask again.",
+            f"The change request {request.meta.name} expired at {timestamp(request.expires_at)}. Run the denied command again to create a new one.",
         )
     return by

@@ -192,7 +192,7 @@ def signing_for(
 def _around(namespace: str, snapshot: Snapshot) -> Environments:
     known = snapshot.namespaces.get(namespace)
     if known is None:
-        raise UnableError(f"The namespace {namespace!r} is not known here yet.")
+        raise UnableError(f"The namespace {namespace!r} is not in the webhook's cache yet.")
     return snapshot.covering.of(namespace, known.labels)
 
 

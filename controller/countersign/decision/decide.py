@@ -123,9 +123,9 @@ class Withhold:
 
 Verdict: TypeAlias = Permit | Withhold
 
-_AGENT_ON_SETTINGS: Final = "Agents never create, change or delete reviewers, agent identities or environments, with or without signatures."
+_AGENT_ON_SETTINGS: Final = "Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments, even with approval. Ask the person you work for to do it."
 
-_GENERATED: Final = "Set metadata.name: people cannot sign for a generated name."
+_GENERATED: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
 
 
 def decide(facts: Facts) -> Verdict:

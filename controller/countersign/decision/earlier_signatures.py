@@ -47,5 +47,5 @@ def _changed_since(request: ChangeRequest, facts: Facts) -> str:
             and each.meta.name in facts.snapshot.approvals
             and standing(each, facts.snapshot, facts.now).phase is Phase.USABLE
         ):
-            return f"people signed {each.meta.name}, but the target has changed since that request"
+            return f"{each.meta.name} was approved, but the object has changed since then"
     return ""

@@ -56,20 +56,20 @@ def glass_faults(
     rules = (
         (
             new.meta.name == DEFAULT_ENVIRONMENT,
-            f"Only the environment {DEFAULT_ENVIRONMENT!r} may have spec.glass: leave it out here.",
+            f"Only the ProtectedEnvironment {DEFAULT_ENVIRONMENT!r} may have spec.glass. Remove the field from this one.",
         ),
         (
             isinstance(who, Human),
-            "Only a human may break the glass: agents and machines may not set spec.glass.",
+            "Only a human may use break-glass, so agents and ServiceAccounts may not set spec.glass. Ask a cluster administrator.",
         ),
         (
             glass.by == user.username,
-            f"spec.glass.by must be your own username, {user.username!r}, since Countersign tells everybody who broke the glass.",
+            f"Set spec.glass.by to your own username, {user.username!r}. Countersign reports who used break-glass.",
         ),
         (
             now + ahead - _SLACK <= glass.since <= now + _LONGEST_AHEAD,
-            f"You must announce broken glass {_minutes(ahead)} ahead, so that others can object: "
-            f"set spec.glass.from to {render_time(now + ahead)} or later, within a day.",
+            f"Break-glass must be announced {_minutes(ahead)} ahead, so that others can object. "
+            f"Set spec.glass.from to {render_time(now + ahead)} or later, within a day.",
         ),
     )
     return tuple(sentence for holds, sentence in rules if not holds)
@@ -79,7 +79,7 @@ def describe(glass: Glass) -> str:
     # People may write any time, and this sentence is also part of the warning about it.
     until = min(glass.since, _LATEST) + GLASS_LASTS
     period = f"from {render_time(glass.since)} to {render_time(until)}"
-    return f"{glass.by} lets all people work without signatures {period}. The reason given: {glass.why}"
+    return f"{glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {glass.why}"
 
 
 def _minutes(span: timedelta) -> str:

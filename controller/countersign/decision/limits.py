@@ -72,7 +72,7 @@ def reached(
     groups = (
         ("this requester", bounds.requester, of_requester(requester.key)),
         *(
-            (f"the agent identity {name}", bounds.identity, of_identity(name))
+            (f"the AgentIdentity {name}", bounds.identity, of_identity(name))
             for name in requester.agents
         ),
         ("all requesters together", bounds.everybody, EVERYBODY),

@@ -25,9 +25,9 @@ def unseen(name: str) -> str:
     for char in name:
         category = unicodedata.category(char)
         if category in _UNSEEN or (category == "Zs" and char != " "):
-            return f"contains the character {char!a}, which nobody can see"
+            return f"contains the invisible character {char!a}"
     if name != name.strip():
-        return "begins or ends with a space, which nobody can see"
+        return "begins or ends with a space, which is an invisible character"
     return ""
 
 

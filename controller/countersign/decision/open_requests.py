@@ -39,7 +39,7 @@ def why_not_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
             and hold((each,), who, user).environments
         ):
             return ""
-    return f"no environment holds this change back from {who.username} any more"
+    return f"no ProtectedEnvironment restricts this change for {who.username} any more"
 
 
 def asker(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:

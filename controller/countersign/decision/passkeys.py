@@ -24,11 +24,11 @@ def site_fault(key: PublicKey, page: Page | None) -> str:
     if not key.site or (page is not None and page.host == key.site):
         return ""
     ours = (
-        f"here people sign at {page.host}. Make a new one there"
+        f"this cluster's web UI is at {page.host}. Create a new passkey there"
         if page
-        else "no page is configured here. Sign with an SSH key"
+        else "this cluster has no web UI. Use an SSH key"
     )
-    return f"it is a passkey of {key.site}, and {ours}."
+    return f"it is a passkey for {key.site}, but {ours}."
 
 
 def passkey_errors(
@@ -47,6 +47,6 @@ def passkey_errors(
         and (key.not_after is None or key.not_after > now + page.keys_last)
     ):
         yield (
-            f"The key {key.name!r} is a passkey, which works without a login to the cluster. Let it expire: "
-            f"set notAfter to a time within {render_duration(page.keys_last)}, and renew it while this person still works with you."
+            f"The key {key.name!r} is a passkey, which works without cluster credentials, so it must expire. "
+            f"Set notAfter to a time within {render_duration(page.keys_last)}, and renew it while this person still works with you."
         )

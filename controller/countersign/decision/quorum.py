@@ -138,14 +138,14 @@ def standing(
     if request.withdrawn_by:
         return Standing(Phase.ENDED, result, f"it was withdrawn by {request.withdrawn_by}")
     if request.expired_as == OUTDATED:
-        return Standing(Phase.ENDED, result, "its target was changed")
+        return Standing(Phase.ENDED, result, "its target object was changed")
     if request.undone:
-        return Standing(Phase.ENDED, result, "people undid it")
+        return Standing(Phase.ENDED, result, "the change was undone")
     if request.executed and request.operation != Operation.DELETE:
         return Standing(Phase.ENDED, result, "the change was made")
     if losses is not None and losses.exceed(request.losses):
         return Standing(
-            Phase.ENDED, result, "the deletion would now destroy more than people signed for"
+            Phase.ENDED, result, "the deletion would now destroy more than was approved"
         )
     if now >= request.expires_at:
         return Standing(Phase.ENDED, result, f"it expired at {timestamp(request.expires_at)}")
@@ -186,7 +186,9 @@ def tally(
             continue
         usernames = _known_as(approval.reviewer, snapshot)
         if before := next((signed[username] for username in usernames if username in signed), ""):
-            refused[approval.meta.name] = f"{before} has signed already; one person counts once."
+            refused[approval.meta.name] = (
+                f"{before} has already approved, and each person counts once. Ask another reviewer."
+            )
             continue
         try:
             vote, key = _vote(approval, request, snapshot, barred_people, now)
@@ -196,7 +198,7 @@ def tally(
             continue
         if key in keys:
             refused[approval.meta.name] = (
-                f"The key {vote.key} of {vote.reviewer} has signed already under the name of another reviewer; one key counts once."
+                f"The key {vote.key} of {vote.reviewer} was already used by another reviewer, and each key counts once. Use a key of your own."
             )
             continue
         keys.add(key)
@@ -255,7 +257,7 @@ def check(
     if request is None:
         raise ApprovalRefused(
             Fault.NO_REQUEST,
-            f"There is no change request {approval.change_request!r}; copy the name from the refusal.",
+            f"There is no change request {approval.change_request!r}. Copy the name from the denial, or list the names with: kubectl get changerequests",
         )
     statement = check_request(request, snapshot)
     # 2. The reviewer creates it in person.
@@ -292,7 +294,7 @@ def check(
     if is_page(creator, snapshot) and not public.site:
         raise ApprovalRefused(
             Fault.SERVICE_ACCOUNT,
-            f"Countersign's page may only send what a passkey has signed, and {key.name} is none.",
+            f"The web UI accepts only passkeys, and the key {key.name} is not one. Use kubectl countersign approve with this key.",
         )
     vote = Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, now)
     # 5. It counts for at least one environment.
@@ -305,7 +307,7 @@ def check(
     if state.phase in (Phase.REJECTED, Phase.ENDED):
         raise ApprovalRefused(
             Fault.ENDED,
-            f"The change request {request.meta.name} has ended: {state.why}. Only a new request can be signed.",
+            f"The change request {request.meta.name} has ended: {state.why}. If the change is still needed, its requester must run the command again, which creates a new change request.",
         )
     later = max(
         snapshot.rounds.get(act_of(request), ()), key=lambda each: each.round, default=request
@@ -313,7 +315,7 @@ def check(
     if later.round > request.round:
         raise ApprovalRefused(
             Fault.ENDED,
-            f"The change request {request.meta.name} has ended. Sign the next one instead: {later.meta.name}.",
+            f"The change request {request.meta.name} has ended. Review the one that replaces it: {later.meta.name}.",
         )
     # 7. It adds something.
     if approval.verdict is ReviewerVerdict.APPROVE:
@@ -334,12 +336,12 @@ def _check_adds(before: Vote | None, request: ChangeRequest, present: int) -> No
     if before is not None:
         raise ApprovalRefused(
             Fault.AGAIN,
-            f"{before.reviewer} has signed {request.meta.name} already ({before.approval}); one person counts once. To withdraw it, reject.",
+            f"{before.reviewer} has already approved {request.meta.name} ({before.approval}), and each person counts once. To revoke the approval, reject the change request.",
         )
     if present >= MOST_APPROVALS:
         raise ApprovalRefused(
             Fault.CROWDED,
-            f"{request.meta.name} has {present} approvals, and Countersign counts no more. Reject it, and ask again.",
+            f"{request.meta.name} has {present} Approvals, which is the limit. Reject it; the requester can then create a new change request.",
         )
 
 
@@ -360,7 +362,7 @@ def _vote(
     if created is None or created > request.expires_at:
         raise ApprovalRefused(
             Fault.LATE,
-            f"It was created after the change request expired ({timestamp(request.expires_at)}).",
+            f"The Approval was created after the change request expired ({timestamp(request.expires_at)}). The requester must run the command again to create a new one.",
         )
     statement = check_request(request, snapshot)
     reviewer = snapshot.reviewers.get(approval.reviewer)
@@ -385,7 +387,7 @@ def _check_use(
         )
         raise ApprovalRefused(
             Fault.WRONG_TEAM,
-            f"{vote.reviewer} is in none of the teams that may sign here: {', '.join(teams)}.",
+            f"{vote.reviewer} is in none of the teams that may approve this change: {', '.join(teams)}. Ask a member of one of them.",
         )
     raise _no_hardware(vote)
 
@@ -393,7 +395,7 @@ def _check_use(
 def _no_hardware(vote: Vote) -> ApprovalRefused:
     return ApprovalRefused(
         Fault.SOFTWARE_KEY,
-        f"Only hardware keys for SSH (sk-…) may sign here, and {vote.key} is none. Sign with a hardware key at a terminal.",
+        f"This environment accepts only SSH hardware keys (sk-…), and the key {vote.key} is not one. Approve in a terminal, with a hardware key.",
     )
 
 

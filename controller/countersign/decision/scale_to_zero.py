@@ -77,8 +77,9 @@ def check_target(request: ChangeRequest, live: JsonObject | None) -> None:
     if is_outdated(request, live):
         raise ApprovalRefused(
             Fault.ENDED,
-            f"The change request {request.meta.name} has ended: {request.target.name} was changed after somebody had asked to {'stop' if request.is_stop else 'delete'} it. "
-            "Whoever asked has to send the same command again, which makes a new request.",
+            f"The change request {request.meta.name} has ended: "
+            f"{request.target.name} was changed after the request to {'stop' if request.is_stop else 'delete'} it. "
+            "The requester must run the same command again, which creates a new change request.",
         )
 
 

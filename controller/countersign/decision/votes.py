@@ -96,13 +96,13 @@ def check_request(request: ChangeRequest, snapshot: Snapshot) -> bytes:
     if request.cluster.uid != snapshot.cluster.uid:
         raise ApprovalRefused(
             Fault.OTHER_CLUSTER,
-            f"The change request {request.meta.name} is about another cluster ({request.cluster.uid}).",
+            f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here.",
         )
     rebuilt = render(request)
     if request.statement not in (None, rebuilt):
         raise ApprovalRefused(
             Fault.TAMPERED,
-            f"The statement in {request.meta.name} contradicts its other fields. Do not sign it, and tell your platform team.",
+            f"The statement in {request.meta.name} contradicts its other fields. Do not approve it, and tell your platform team.",
         )
     return rebuilt.encode("ascii")
 
@@ -122,7 +122,7 @@ def check_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> 
         case Machine():
             raise ApprovalRefused(
                 Fault.SERVICE_ACCOUNT,
-                f"{creator.username} is not a person. The reviewer has to create the Approval, with the reviewer's own login.",
+                f"{creator.username} is not a person. The reviewer has to create the Approval, with their own credentials.",
             )
         case Human(username=username, reviewer=""):
             known = next(
@@ -167,26 +167,30 @@ def check_bearer(
     `barred_people`: folded usernames, and names of Reviewers.
     """
     if reviewer is None:
-        raise ApprovalRefused(Fault.NO_REVIEWER, f"There is no Reviewer {name!r}.")
+        raise ApprovalRefused(
+            Fault.NO_REVIEWER,
+            f"There is no Reviewer {name!r}. Find your Reviewer's name with: kubectl get reviewers",
+        )
     if folded(request.requester.username) in reviewer.known_as:
         raise ApprovalRefused(
-            Fault.REQUESTER, f"{name} asked for this change; a second person has to sign."
+            Fault.REQUESTER,
+            f"{name} requested this change, and so cannot approve it. Ask another reviewer.",
         )
     if name in barred_people or reviewer.known_as & barred_people:
         raise ApprovalRefused(
             Fault.SPONSOR,
-            f"{name} is a sponsor of the agent that asked ({request.requester.username}); a second person has to sign.",
+            f"{name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer.",
         )
     for username in reviewer.usernames:
         if isinstance(snapshot.directory.named(username), Agent):
             raise ApprovalRefused(
                 Fault.AGENT,
-                f"{name} has the username {username}, which belongs to an agent. Agents may not sign.",
+                f"{name} has the username {username}, which belongs to an agent. Agents cannot be reviewers: use a person's username.",
             )
         if names_a_machine(username) or names_a_machine(folded(username)):
             raise ApprovalRefused(
                 Fault.SERVICE_ACCOUNT,
-                f"{name} has the username {username}, which does not belong to a person.",
+                f"{name} has the username {username}, which does not belong to a person. Remove it from that Reviewer.",
             )
 
 

@@ -49,33 +49,36 @@ def of_environment(
             "it protects from fewer requesters",
             new.protect_from.strictness < old.protect_from.strictness,
         ),
-        ("more identities are excepted", not all_covered(new.exceptions, by=old.exceptions)),
+        ("more identities are exempted", not all_covered(new.exceptions, by=old.exceptions)),
         ("only data is protected", new.protect is Protect.DATA and old.protect is not Protect.DATA),
         (
             "own work lasts longer",
             new.own_work is not None and (old.own_work is None or new.own_work > old.own_work),
         ),
         (
-            "claims can be own work",
+            "PVCs can be own work",
             new.own_work is not None
             and old.protect is Protect.DATA
             and new.protect is not Protect.DATA,
         ),
-        ("it only audits", old.mode is Mode.ENFORCE and new.mode is Mode.AUDIT),
-        ("fewer signatures are required", new.approvals.required < old.approvals.required),
-        ("more people may sign", _more_teams(old.approvals.teams, new.approvals.teams)),
+        ("it changes to Audit mode", old.mode is Mode.ENFORCE and new.mode is Mode.AUDIT),
+        ("fewer approvals are required", new.approvals.required < old.approvals.required),
+        ("more people may approve", _more_teams(old.approvals.teams, new.approvals.teams)),
         (
-            "software keys may sign",
+            "software keys are accepted",
             old.approvals.hardware_keys_only and not new.approvals.hardware_keys_only,
         ),
         ("an approval may be used for longer", new.approvals.use_within > old.approvals.use_within),
-        ("what people sign away is kept for a shorter time", new.keep_deleted < old.keep_deleted),
+        ("deleted data is retained for a shorter time", new.keep_deleted < old.keep_deleted),
         (
-            "people confirm their own changes, in place of signatures",
+            "people confirm their own changes, without a reviewer",
             new.people_confirm and not old.people_confirm,
         ),
-        ("fewer kinds are guarded", _adds(new.resources, old.resources)),
-        (f"the cloud account {listed(freed, _NAMED)} is removed, or has other terms", bool(freed)),
+        ("fewer kinds are protected", _adds(new.resources, old.resources)),
+        (
+            f"the cloud account {listed(freed, _NAMED)} is removed, or has different settings",
+            bool(freed),
+        ),
         (
             "registration opens again",
             old.registration is Registration.CLOSED and new.registration is not Registration.CLOSED,
@@ -157,7 +160,7 @@ def of_reviewer(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
     rules = (
         ("a username is added", _adds(old.usernames, new.usernames)),
         ("a key is added", _adds(lives, (material(key.public_key) for key in new.keys))),
-        ("a key lives longer", outlives),
+        ("a key expires later", outlives),
         ("a team is added", _adds(old.teams, new.teams)),
     )
     return tuple(phrase for phrase, more in rules if more)

@@ -16,9 +16,9 @@ from countersign.operator.reports import Condition, News, environment_notice, re
 from countersign.presentation.markup import harmless
 
 _TITLES: Final[Mapping[str, str]] = {
-    "GlassAnnounced": "Soon people will need no signatures",
-    "GlassBroken": "People need no signatures now",
-    "GlassWhole": "People need signatures again",
+    "GlassAnnounced": "Break-glass announced: people will soon need no approval",
+    "GlassBroken": "Break-glass is active: people need no approval",
+    "GlassWhole": "Break-glass has ended",
 }
 _OBJECTING: Final = f"""kubectl patch protectedenvironments.{GROUP} {DEFAULT_ENVIRONMENT} --type=merge -p '{{"spec":{{"glass":null}}}}'"""
 
@@ -56,13 +56,18 @@ class GlassWatch:
                 snapshot,
                 default,
                 "GlassAnnounced",
-                f"{describe(glass)}. To object, run before then:",
+                f"{describe(glass)}. To cancel it, run this before it begins:",
                 _OBJECTING,
             )
         if default is not None and glass is not None and is_broken and not self._is_broken:
             await self._tell(snapshot, default, "GlassBroken", f"{describe(glass)}.")
         if default is not None and self._is_broken and not is_broken:
-            await self._tell(snapshot, default, "GlassWhole", "People need signatures again.")
+            await self._tell(
+                snapshot,
+                default,
+                "GlassWhole",
+                "Break-glass has ended. Protected changes require approval again.",
+            )
         self._announced, self._is_broken = glass, is_broken
 
     async def _tell(
@@ -94,4 +99,6 @@ def glass_condition(default: ProtectedEnvironment, now: datetime) -> Condition:
         )
     if glass is not None and now < glass.since + GLASS_LASTS:
         return Condition("GlassBroken", holds=True, reason="Broken", message=f"{describe(glass)}.")
-    return Condition("GlassBroken", holds=False, reason="Whole", message="Signatures are required.")
+    return Condition(
+        "GlassBroken", holds=False, reason="Whole", message="Break-glass is not active."
+    )

@@ -66,7 +66,7 @@ class Rollover:
             "CertificateGood",
             holds=None,
             reason="NotLooked",
-            message="The operator has not looked yet.",
+            message="The operator has not checked the certificate yet.",
         )
 
     async def ensure(self) -> bytes | None:
@@ -97,7 +97,7 @@ class Rollover:
             self._authority = None
             return bundle(await trusted(self._api))
         ends, authority = chain[0].not_valid_after_utc, chain[-1]
-        self._tell(ends.timestamp(), f"The webhook's certificate is good until {ends:%Y-%m-%d}.")
+        self._tell(ends.timestamp(), f"The webhook's certificate is valid until {ends:%Y-%m-%d}.")
         live = await trusted(self._api)
         if authority != self._authority or authority not in live:
             self._authority, self._since = authority, moment

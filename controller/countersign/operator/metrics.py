@@ -27,7 +27,7 @@ class OperatorMetrics:
         )
         self._repairs = counter(
             "countersign_guard_repairs_total",
-            "Guards restored after tampering, by kind of change.",
+            "Admission policies and webhook configurations restored after tampering, by kind of change.",
             ["guard", "what"],
         )
         self._locked = gauge(
@@ -35,14 +35,14 @@ class OperatorMetrics:
         )
         self._glass = gauge(
             "countersign_glass_broken",
-            "1 while the glass is broken, so that people need no signatures.",
+            "1 while break-glass is active, so that people need no approval.",
         )
         self._unreachable = gauge(
             "countersign_webhook_unreachable",
             "1 while the API server gets no answer from the webhook.",
         )
         self._history_unwritable = gauge(
-            "countersign_history_unwritable", "1 while a trial write to the history fails."
+            "countersign_history_unwritable", "1 while a test write to the history fails."
         )
         self._rounds = counter(
             "countersign_operator_reconciles_total", "Reconcile rounds, by result.", ["result"]
@@ -76,7 +76,7 @@ class OperatorMetrics:
         )
         self._satisfiable = gauge(
             "countersign_environment_satisfiable",
-            "1 if more people could sign for an environment than must.",
+            "1 if an environment has more eligible reviewers than required approvals.",
             ["environment"],
         )
         self._expiry = gauge(
@@ -90,14 +90,14 @@ class OperatorMetrics:
             self._rounds.labels(result)
         self._notifications = counter(
             "countersign_notifications_total",
-            "Messages to people, by result. Failed ones are retried.",
+            "Notifications, by result. Failed ones are retried.",
             ["result"],
         )
         for result in ("sent", "failed"):
             self._notifications.labels(result)
         self._failing = gauge(
             "countersign_notification_addresses_failing",
-            "Addresses that are invalid or did not take the last message.",
+            "Notification addresses that are invalid, or whose last delivery failed.",
         )
 
     def leading(self, leads: bool) -> None:

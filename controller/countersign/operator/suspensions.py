@@ -144,7 +144,7 @@ class Suspensions:
         if await self._statuses.report(report) and ended:
             if not was_reported:
                 self._record(identity, ended, "NotInForce")
-            sentence = f"It can write again. It was suspended {describe(ended)}."
+            sentence = f"The agent was resumed, and can write again. It had been suspended {describe(ended)}."
             await self._announce(identity, ended, "Resumed", sentence, cluster)
 
     async def _report(self, identity: AgentIdentity, condition: Condition, cluster: str) -> None:

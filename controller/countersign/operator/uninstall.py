@@ -18,7 +18,7 @@ _UNKNOWN: Final = Condition(
     "InForce",
     holds=None,
     reason="Uninstalled",
-    message="Countersign was uninstalled, or its operator has lost its rights.",
+    message="Countersign was uninstalled, or its operator has lost its permissions.",
 )
 
 

@@ -35,7 +35,7 @@ _PATH: Final = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
 _TIMEOUT: Final = 5.0  # longer than the API server waits for the webhook
 _UNANSWERED: Final = f'failed calling webhook "{HEARTBEAT}.{GROUP}"'
 _NOT_ASKED: Final = (
-    "the API server does not ask the webhook. Its admission plugin ValidatingAdmissionWebhook may be disabled, or somebody keeps changing "
+    "the API server does not call the webhook. Check that its admission plugin ValidatingAdmissionWebhook is enabled, and that nothing keeps changing "
     "the webhook configuration countersign."
 )
 
@@ -105,7 +105,7 @@ class Outage:
 
     def _condition(self, fault: str) -> Condition:
         if not fault:
-            message = "The API server asks the webhook about guarded changes in this environment, and gets answers."
+            message = "The API server sends this environment's protected changes to the webhook, and the webhook answers."
             return Condition("InForce", holds=True, reason="WebhookAnswers", message=message)
         if fault == _NOT_ASKED:
             return _not_in_force(
@@ -113,8 +113,8 @@ class Outage:
             )
         return _not_in_force(
             "WebhookUnreachable",
-            f"Since {self._since} the webhook does not answer the API server, which refuses all guarded requests, even with signatures. "
-            f"No data is lost, and all other requests work. Look first at: {self._pods}. The API server says: {fault}"[
+            f"Since {self._since} the webhook does not answer the API server, so all protected changes are denied, even approved ones. "
+            f"No data is lost, and all other requests work. Check the pods: {self._pods}. The API server says: {fault}"[
                 :4000
             ],
         )

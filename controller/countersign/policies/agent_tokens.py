@@ -97,7 +97,7 @@ def agent_token_policies(
                     "variables.agents.size() == 0",
                     "variables.agents.exists(name, name in variables.sponsored)",
                 ),
-                "Reviewers may not get tokens of agents that other people run, since they could then sign for their own requests: ask a sponsor of this "
+                "Reviewers may not get tokens of agents that other people run, since they could then approve their own requests. Ask a sponsor of this "
                 "agent to start it, or start your own agent.",
             )
         ],

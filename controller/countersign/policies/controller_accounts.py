@@ -26,7 +26,7 @@ def controller_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
         "validations": [
             refusal(
                 negated(f'object.?spec.serviceAccountName.orValue("") in {accounts}'),
-                "Pods may not run under the account of a built-in controller, since no guard applies to such accounts: use another account.",
+                "Pods may not use the ServiceAccount of a built-in controller, since Countersign does not check its requests. Use another ServiceAccount.",
             ),
         ],
     }

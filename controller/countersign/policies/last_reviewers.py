@@ -46,7 +46,7 @@ def last_reviewer_warning(
     # The map is never empty, so that CEL can tell its type.
     return variable("warnings", text_map({"": "", **_warnings(environments, reviewers)})), {
         "expression": f"!({no_key} && {_NAME} in variables.warnings)",
-        "message": "Too few people are left to sign for another Reviewer.",
+        "message": "Too few reviewers are left to approve a new Reviewer. Register another one before you remove this one.",
         "messageExpression": f"{literal('countersign: without ')} + {_NAME} + {literal(',')} + variables.warnings[{_NAME}]",
     }
 
@@ -72,12 +72,11 @@ def _warnings(
             left, registered = len(able - {reviewer}), len(reviewers) - 1
             if is_stuck(required, left, registered):
                 last[reviewer] = (
-                    f" too few people are left to sign for another Reviewer in the environment {name}. "
-                    f"From now on, only an administrator who breaks the glass can register one ({MANUAL}breaking-glass.md)."
+                    f" too few reviewers are left in the environment {name} to approve a new Reviewer. "
+                    f"From now on, an administrator must use break-glass to register one ({MANUAL}breaking-glass.md)."
                 )
             elif is_stuck(required, left - 1, registered - 1):
                 last_but_one[reviewer] = (
-                    f" {left} of the registered people can sign in the environment {name}. "
-                    "If you remove one more, too few people can sign for a new Reviewer: register a new one first."
+                    f" {left} of the reviewers can approve in the environment {name}. If you remove one more, too few are left to approve a new Reviewer, so register a new one first."
                 )
     return last_but_one | last

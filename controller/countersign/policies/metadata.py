@@ -72,8 +72,8 @@ _CREATES: Final = 'request.operation == "CREATE"'
 # namespace.
 _ROOM: Final = 16_000
 _OWNED: Final = (
-    "Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without signatures. "
-    "Leave metadata.ownerReferences out."
+    "Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without approval. "
+    "Remove metadata.ownerReferences."
 )
 
 
@@ -237,7 +237,7 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
         ),
         refusal(
             f"{other} || {LEVEL.now} == {LEVEL.before} || {USERNAME} == {literal(site.operator)}",
-            f"Only Countersign writes the label {LEVEL.key}, which follows from the ProtectedEnvironments. {remedy}",
+            f"Only Countersign writes the label {LEVEL.key}, which it derives from the ProtectedEnvironments. {remedy}",
         ),
         refusal(
             f"{other} || {same} || {own}",
@@ -245,11 +245,11 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
         ),
         refusal(
             f"{other} || {_ACCOUNTS.now} == {_ACCOUNTS.before} || !variables.agent",
-            f"Agents may not set the label {_ACCOUNTS.key}, which turns all accounts in a namespace into agents: ask the person you work for to do it.",
+            f"Agents may not set the label {_ACCOUNTS.key}, which marks all ServiceAccounts of a namespace as agents: ask the person you work for to do it.",
         ),
         refusal(
             f'!variables.isNoted || variables.sent == "" || !variables.isLabelled || {same} || {own}',
-            f"Only Countersign writes the annotation {CREATOR.key}, which says who created an object. Do not change it, or leave it out. "
+            f"Only Countersign writes the annotation {CREATOR.key}, which says who created an object. Retry without setting or changing it. "
             + (
                 "If you did not write it, a mutating policy or webhook did: remove that policy or webhook."
                 if site.mutating

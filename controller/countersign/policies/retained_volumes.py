@@ -46,7 +46,7 @@ It may change the policy and the claim. The API server lets nobody change the di
 """
 
 _CLAIM: Final = ("apiVersion", "fieldPath", "kind", "name", "namespace")
-_KEPT: Final = "Countersign keeps this volume, so that people can undo the deletion of its claim. Deleting the volume would leave its disk in the cloud for good."
+_KEPT: Final = "Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume would orphan its disk."
 
 
 def kept_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
@@ -82,17 +82,17 @@ def kept_policies(site: Site, shards: Sequence[Shard]) -> list[Guard]:
                         by_operator,
                         is_builtin(),
                     ),
-                    f"{_KEPT} To delete volume and disk: kubectl countersign discard",
+                    f"{_KEPT} To delete both permanently, a person can run: kubectl countersign discard",
                 ),
-                "messageExpression": f"{literal(f'{_KEPT} To delete volume and disk: kubectl countersign discard ')} + {_record()}",
+                "messageExpression": f"{literal(f'{_KEPT} To delete both permanently, a person can run: kubectl countersign discard ')} + {_record()}",
             },
             refusal(
                 some(operation("DELETE"), unchanged, "!variables.agent"),
-                f"Agents may not write the label or annotation {LABEL_KEPT}, since Countersign marks the volumes that it keeps with them. Do not change them, or leave them out.",
+                f"Agents may not write the label or annotation {LABEL_KEPT}, which Countersign sets on the volumes that it retains. Retry without changing them.",
             ),
             refusal(
                 some(negated(operation("UPDATE")), negated(by_operator), _only_kept()),
-                "Countersign's operator may change only the reclaim policy of a volume, the UID of its claim, and the operator's own mark. "
+                "Countersign's operator may change only the reclaim policy of a PersistentVolume, the UID in its claimRef, and Countersign's own label and annotation. "
                 "A mutating policy or webhook changed more in the same request: remove that policy or webhook.",
             ),
         ],

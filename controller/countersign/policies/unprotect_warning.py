@@ -76,7 +76,7 @@ def leaving_policies(
                 [
                     metadata.no_owners(
                         negated(metadata.IS_NAMESPACE),
-                        "countersign: Enforce mode will refuse this. ",
+                        "countersign: Enforce mode will deny this. ",
                     )
                 ]
                 if on_trial

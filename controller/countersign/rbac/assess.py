@@ -23,7 +23,7 @@ from countersign.rbac.evaluate import (
 )
 
 _ACCOUNTS_OF: Final = "system:serviceaccounts:"
-BORROWED: Final = "It has the rights of whoever logs in. If that person may impersonate others, it can bypass Countersign."
+BORROWED: Final = "The agent has the permissions of the person whose credentials it uses. If that person may impersonate others, the agent can bypass Countersign. To rule that out, give it a ServiceAccount of its own."
 _NAMED: Final = 3  # names that one sentence lists
 _READABLE: Final = frozenset({"", "log", "scale", "status"})  # subresources
 # An agent may send requests without credentials. So it has the rights of anonymous users too.

@@ -105,7 +105,7 @@ BYPASSES: Final = (
     Bypass(
         "CanImpersonate",
         lets="act as somebody else (impersonate)",
-        remedy="take away every verb that begins with impersonate",
+        remedy="remove every verb that begins with impersonate",
         rights=(
             Right("", ("users", "groups"), ("impersonate",)),
             Right("", ("serviceaccounts",), ("impersonate",), namespaced=True),
@@ -129,8 +129,8 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanWritePolicies",
-        lets="write admission policies and webhooks, which decide over everybody's requests",
-        remedy=f"take away the writes to {ADMISSION}",
+        lets="write admission policies and webhooks, which control everybody's requests",
+        remedy=f"remove write access to {ADMISSION}",
         rights=(
             Right(
                 ADMISSION,
@@ -156,16 +156,16 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanGrantAnyRight",
-        lets="grant rights that it does not have (bind, escalate)",
-        remedy="take away the verbs bind and escalate",
+        lets="grant permissions that it does not have (bind, escalate)",
+        remedy="remove the verbs bind and escalate",
         rights=(Right(RBAC, ("clusterroles", "roles"), ("bind", "escalate"), namespaced=True),),
         direct=True,
         denied=(Denied(Ground.RIGHTS, groups=(RBAC,), verbs=("bind", "escalate")),),
     ),
     Bypass(
         "CanIssueCertificates",
-        lets="approve or sign certificates, which could be somebody else's login",
-        remedy="take away the verbs approve and sign, and certificatesigningrequests/approval and /nodeclient",
+        lets="approve or sign certificates, which could authenticate as somebody else",
+        remedy="remove the verbs approve and sign, and certificatesigningrequests/approval and /nodeclient",
         rights=(
             Right(CERTIFICATES, ("certificatesigningrequests/approval",), ("update", "patch")),
         ),
@@ -193,7 +193,7 @@ BYPASSES: Final = (
     Bypass(
         "CanMintTokens",
         lets="create tokens of other ServiceAccounts",
-        remedy="take away create on serviceaccounts/token, or name those accounts in the AgentIdentity",
+        remedy="remove create on serviceaccounts/token, or list those ServiceAccounts in the AgentIdentity",
         rights=(Right("", ("serviceaccounts/token",), ("create",), namespaced=True),),
         direct=True,
         leads=True,
@@ -209,8 +209,8 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanEnterNodes",
-        lets="call kubelets (nodes/proxy), which run commands in every pod and ask no admission",
-        remedy="take away nodes/proxy",
+        lets="call kubelets (nodes/proxy), which run commands in any pod without admission control",
+        remedy="remove nodes/proxy",
         rights=(Right("", ("nodes/proxy",), ("create", "get")),),
         direct=True,
         denied=(
@@ -219,8 +219,8 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanReplaceApis",
-        lets="write APIServices or flow control, which decide who serves an API and whose requests are heard",
-        remedy="take away the writes to apiregistration.k8s.io and flowcontrol.apiserver.k8s.io",
+        lets="write APIServices or flow control, which decide who serves an API and whose requests are throttled",
+        remedy="remove write access to apiregistration.k8s.io and flowcontrol.apiserver.k8s.io",
         rights=(Right("apiregistration.k8s.io", ("apiservices",), WRITES),),
         direct=True,
         refused=Refused.ALWAYS,
@@ -235,7 +235,7 @@ BYPASSES: Final = (
     Bypass(
         "CanDeleteUnread",
         lets="delete objects that the API server cannot read, which no admission check sees",
-        remedy="take away the verb unsafe-delete-ignore-read-errors",
+        remedy="remove the verb unsafe-delete-ignore-read-errors",
         rights=(Right(ANY, (ANY,), ("unsafe-delete-ignore-read-errors",), namespaced=True),),
         stronger=False,
         denied=(Denied(Ground.UNSAFE_DELETE, verbs=("unsafe-delete-ignore-read-errors",)),),
@@ -243,7 +243,7 @@ BYPASSES: Final = (
     Bypass(
         "CanRunAsOthers",
         lets="act as any ServiceAccount of the namespace, through a workload or a Secret with its token",
-        remedy="grant workloads and Secrets by Roles in the agent's own namespaces",
+        remedy="grant access to workloads and Secrets only in the agent's own namespaces",
         rights=(
             Right("", ("secrets",), ("create",), namespaced=True),
             Right("", ("pods",), WRITES, namespaced=True),
@@ -260,8 +260,8 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanEnterPods",
-        lets="enter running pods and act as their ServiceAccounts, except other agents and accounts with rights beyond their namespace",
-        remedy="grant pods/exec, pods/attach and pods/ephemeralcontainers by Roles in the agent's own namespaces",
+        lets="exec into pods and act as their ServiceAccounts, except other agents and those with permissions beyond their namespace",
+        remedy="grant pods/exec, pods/attach and pods/ephemeralcontainers only in the agent's own namespaces",
         rights=(Right("", ("pods/exec",), ("create", "get"), namespaced=True),),
         also=(
             Right("", ("pods/attach",), ("create", "get"), namespaced=True),
@@ -272,7 +272,7 @@ BYPASSES: Final = (
     Bypass(
         "CanReadSecrets",
         lets="access Secrets",
-        remedy="grant Secrets by Roles in the agent's own namespaces",
+        remedy="grant access to Secrets only in the agent's own namespaces",
         rights=(Right("", ("secrets",), READS, namespaced=True),),
         stronger=False,
         denied=(
@@ -286,8 +286,8 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanShareItsRights",
-        lets="grant its own rights to others, who are no agents",
-        remedy="take away the writes to roles and bindings",
+        lets="grant its own permissions to identities that are not agents",
+        remedy="remove write access to roles and bindings",
         rights=(
             Right(
                 RBAC,
@@ -301,8 +301,8 @@ BYPASSES: Final = (
     ),
     Bypass(
         "CanEmpty",
-        lets="destroy without deleting what is guarded: empty workloads, or change CustomResourceDefinitions",
-        remedy="choose the profile hardened",
+        lets="do damage without a deletion, by emptying workloads or changing CustomResourceDefinitions",
+        remedy="set the chart's value profile=hardened",
         rights=(
             Right("apps", ("statefulsets",), ("delete",), namespaced=True),
             Right("", ("pods", "replicationcontrollers"), ("deletecollection",), namespaced=True),

@@ -135,7 +135,7 @@ class LiveStrengths:
             )
         except ApiError as error:
             raise UnableError(
-                f"the rights of {namespace}/{name} could not be read ({error})."
+                f"the permissions of {namespace}/{name} could not be read ({error})."
             ) from error
         return (
             replace(

@@ -52,14 +52,14 @@ def explain(signature: Signature, request: ChangeRequest, others: Iterable[Chang
                 f"{beginning}: it is the signature that was made for {other.meta.name}. ssh-keygen keeps an old .sig file unless you let it "
                 "overwrite the file. Delete the .sig file, save this request's statement, read it, and sign it."
             )
-    return f"{beginning}: another text was signed, or a .sig file of an earlier one was kept. {_remedy(request)}"
+    return f"{beginning}: another text was signed, or the .sig file is left over from an earlier request. {_remedy(request)}"
 
 
 def explain_list(request: ChangeRequest) -> str:
     """The explanation if the signature covers several change requests."""
     return (
         f"The signature does not match the list in spec.statements, or {request.meta.name} was not in the signed list as it is now. "
-        "Write every line of the signed list there. If a statement has changed, make the list anew, read it, and sign it again."
+        "Write every line of the signed list there. If a statement has changed, create the list again, read it, and sign it again."
     )
 
 

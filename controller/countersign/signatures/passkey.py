@@ -28,7 +28,7 @@ def read_client_data(reader: Reader, site: str) -> bytes:
             f"it was made at {origin[:64]!a}, and the passkey belongs to https://{site}"
         )
     if extensions:
-        raise WireFault("the passkey signed extensions, to which no meaning is given")
+        raise WireFault("the passkey signed WebAuthn extensions, which are not supported")
     try:
         fields = json.loads(document, object_pairs_hook=_unique)
     except (ValueError, RecursionError):
@@ -38,7 +38,7 @@ def read_client_data(reader: Reader, site: str) -> bytes:
         or fields.get("crossOrigin", False) is not False
         or "topOrigin" in fields
     ):
-        raise WireFault("another site had it made in a frame")
+        raise WireFault("it was created inside a frame of another site")
     return document
 
 
@@ -72,7 +72,7 @@ def inner(answer: Answer, site: str) -> bytes:
     """The signature proper of an SSHSIG. Raises WireFault."""
     data = answer.authenticator_data
     if len(data) != _AUTHENTICATOR_DATA:
-        raise WireFault("the passkey's answer has extensions, or is cut")
+        raise WireFault("the passkey's response has extensions, or is truncated")
     try:
         r, s = decode_dss_signature(answer.signature)
     except ValueError:
@@ -90,5 +90,5 @@ def inner(answer: Answer, site: str) -> bytes:
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) < len(pairs):
-        raise ValueError("a field stands there twice")
+        raise ValueError("it has a duplicate field")
     return fields

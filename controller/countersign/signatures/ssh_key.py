@@ -31,10 +31,10 @@ _NEW_KEY: Final = "make one with `ssh-keygen -t ed25519` (or `-t ed25519-sk` for
 
 
 _MISTAKES: Final[Mapping[str, str]] = {
-    "AAAA": "its type is missing, which stands before AAAA",
-    "(SHA256|MD5):": "this is a fingerprint, from which nobody can make the key",
-    r"\S+\.pub$": "this is the name of a file, not what is in it",
-    "-+ ?BEGIN PGP": "this is a PGP key, and only SSH keys sign here",
+    "AAAA": "the key type before AAAA is missing",
+    "(SHA256|MD5):": "this is a fingerprint, not the key itself",
+    r"\S+\.pub$": "this is a file name, not the file's contents",
+    "-+ ?BEGIN PGP": "this is a PGP key, and only SSH keys are supported",
     "-+ ?BEGIN": "it is in another format, and `ssh-keygen -i -f FILE` prints the line (of a PEM file with -m PKCS8)",
 }
 """How wrong lines begin, and what they are."""
@@ -114,7 +114,7 @@ def parse_public_key(text: str) -> PublicKey:
         _refuse_beginning(line)
     _refuse_type_by_name(declared)
     if not rest:
-        _refuse_unreadable("only its type is there")
+        _refuse_unreadable("it has only the key type")
     try:
         key = load_key(decode_base64(rest[0])).key
     except WireFault as fault:
@@ -159,7 +159,7 @@ def _refuse_beginning(line: str) -> None:
     if key := re.search(rf"(?<![\w.@-])({'|'.join(map(re.escape, _READERS))})[ \t]+AAAA", line):
         before = line[: key.start()].strip()
         _refuse_unreadable(
-            f"{before[:64]!a} stands before it, and options, hosts or users mean nothing here; begin with {key[1]}"
+            f"{before[:64]!a} precedes the key, but options, hosts and users are not supported; begin with {key[1]}"
         )
     for beginning, why in _MISTAKES.items():
         if re.match(beginning, line):
@@ -197,7 +197,7 @@ def _read_sk_ed25519(reader: Reader) -> _Read:
     if not application.startswith(_FOR_SSH):
         raise KeyRefused(
             KeyFault.UNSUPPORTED,
-            "OpenSSH knows no passkeys of this type: make one on Countersign's page, and register that.",
+            "OpenSSH does not support passkeys of this type. Create one in Countersign's web UI, and register that.",
         )
     return point, application
 
@@ -216,12 +216,12 @@ def _read_rsa(reader: Reader) -> _Read:
     if bits < MIN_RSA_BITS:
         raise KeyRefused(
             KeyFault.WEAK,
-            f"This RSA key has {bits} bits, and {MIN_RSA_BITS} is the least: {_NEW_KEY}.",
+            f"This RSA key has {bits} bits, and the minimum is {MIN_RSA_BITS}: {_NEW_KEY}.",
         )
     if bits > MAX_RSA_BITS:
         raise KeyRefused(
             KeyFault.UNSUPPORTED,
-            f"This RSA key has {bits} bits, and {MAX_RSA_BITS} is the most: {_NEW_KEY}.",
+            f"This RSA key has {bits} bits, and the maximum is {MAX_RSA_BITS}: {_NEW_KEY}.",
         )
     if (
         modulus % 2 == 0
@@ -231,7 +231,7 @@ def _read_rsa(reader: Reader) -> _Read:
     ):
         raise KeyRefused(
             KeyFault.WEAK,
-            f"This RSA key has numbers that no sound key has (an even modulus, a bad exponent): {_NEW_KEY}.",
+            f"This RSA key is invalid (an even modulus or a bad exponent): {_NEW_KEY}.",
         )
     return RSAPublicNumbers(exponent, modulus).public_key(), None
 
@@ -290,7 +290,7 @@ def _curve_point(reader: Reader, curve: ec.EllipticCurve, name: str) -> ec.Ellip
     ):
         raise KeyRefused(
             KeyFault.WEAK,
-            f"This ECDSA key's point is outside the bounds for sound keys: {_NEW_KEY}.",
+            f"This ECDSA key's point is outside the valid range: {_NEW_KEY}.",
         )
     try:
         return ec.EllipticCurvePublicKey.from_encoded_point(curve, point)
@@ -311,14 +311,14 @@ _LOW_ORDER: Final = frozenset({0, 1, _P - 1, _ORDER_8, _P - _ORDER_8})
 def _ed25519_point(reader: Reader) -> Ed25519PublicKey:
     encoded = reader.string()
     if len(encoded) != 32:  # noqa: PLR2004  (RFC 8709, section 4)
-        raise WireFault("its point has not 32 bytes")
+        raise WireFault("its point is not 32 bytes long")
     y = int.from_bytes(encoded, "little") & (2**255 - 1)  # the topmost bit is the sign of x
     if y >= _P or not _is_on_edwards25519(y):
         raise WireFault("its point is not on its curve")
     if y in _LOW_ORDER:
         raise KeyRefused(
             KeyFault.WEAK,
-            f"This Ed25519 key is a point of low order, to which anybody can sign: {_NEW_KEY}.",
+            f"This Ed25519 key is a point of low order, for which anybody can forge signatures: {_NEW_KEY}.",
         )
     return Ed25519PublicKey.from_public_bytes(encoded)
 

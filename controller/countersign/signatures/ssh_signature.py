@@ -227,7 +227,7 @@ def _parse_blob(blob: bytes) -> Signature:
         _malformed("it has no namespace")
     if reserved:
         _unsupported(
-            f"The signature holds reserved data, to which no meaning is given: {_SIGN_AGAIN}."
+            f"The signature has data in its reserved field, which is not supported: {_SIGN_AGAIN}."
         )
     if hash_algorithm not in _DIGESTS:
         _unsupported(
@@ -358,10 +358,10 @@ def _check_presence(signature: Signature) -> None:
     if site and not flags & _USER_VERIFIED:
         raise SignatureRefused(
             SignatureFault.NO_USER_PRESENCE,
-            "The passkey did not check who used it: give its device a PIN, a fingerprint or a face, and sign again.",
+            "The passkey did not verify its user. Set up a PIN, fingerprint or face recognition on its device, and try again.",
         )
     if flags & ~(_USER_PRESENT | _USER_VERIFIED | (_BACKUP if site else 0)):
         _unsupported(
             f"The hardware key answered with flags {flags:#04x}, of which only user presence and user verification are accepted "
-            "(it may be a passkey that can leave its device): sign with a FIDO2 security key of its own."
+            "(it may be a passkey that can leave its device): sign with a dedicated FIDO2 security key."
         )

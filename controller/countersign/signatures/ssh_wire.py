@@ -66,7 +66,7 @@ class Reader:
 
     def end(self) -> None:
         if self._position != len(self._data):
-            raise WireFault("something follows its end")
+            raise WireFault("it has trailing data")
 
 
 def string(data: bytes) -> bytes:
@@ -89,5 +89,5 @@ def decode_base64(text: str) -> bytes:
     except ValueError:
         raise WireFault("it is not base64") from None
     if b64encode(data).decode("ascii") != text:
-        raise WireFault("its base64 has more than one reading")
+        raise WireFault("its base64 is not canonical")
     return data

@@ -17,7 +17,7 @@ BOB = "a://bob"
 def notifying(tmp_path):
     notifying = Notifying(Story().world, tmp_path, MemoryPost())
     notifying.write(bob=BOB)
-    assert "come here from now on" in notifying.run()[BOB], "so a team sees that it works"
+    assert "now go to this address" in notifying.run()[BOB], "so a team sees that it works"
     return notifying
 
 
@@ -35,23 +35,23 @@ def removals(notifying):
 
 def test_an_address_that_is_removed_hears_of_it_once(notifying):
     notifying.write(bob="")
-    assert "no longer come here" in notifying.run()[BOB]
+    assert "no longer go to this address" in notifying.run()[BOB]
     assert removals(notifying) == [
-        "An address of bob was removed, or is not valid any more. Notifications no longer go there."
+        "A notification address of bob was removed or is no longer valid. If that was not intended, restore it in Countersign's notification Secret."
     ]
     assert notifying.run() == restarted(notifying).run() == {}
 
 
 def test_also_if_the_operator_was_restarted_before_it_saw_that(notifying):
     notifying.write(bob="")
-    assert "no longer come here" in restarted(notifying).run()[BOB]
+    assert "no longer go to this address" in restarted(notifying).run()[BOB]
 
 
 def test_also_if_it_only_moves_to_another_name(notifying):
     notifying.write(bob="", zoe=BOB)
     message = notifying.run()[BOB]
-    assert "Messages for bob about prod-eu-1 no longer come here" in message
-    assert "Messages for zoe about prod-eu-1 come here from now on" in message
+    assert "Notifications for bob about prod-eu-1 no longer go to this address" in message
+    assert "Notifications for zoe about prod-eu-1 now go to this address" in message
 
 
 def test_an_invalid_line_shows_and_stops_no_other(notifying, caplog):

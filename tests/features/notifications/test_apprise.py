@@ -14,7 +14,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:Deprecati
 
 COMMAND = "kubectl countersign approve delete-namespace-payments-3f9a1c2e"
 NEWS = News(
-    "Signature needed: delete namespace payments on prod-eu-1",
+    "Approval needed: delete namespace payments on prod-eu-1",
     f"Lost for good: claim payments/data-0, 10Gi\n{COMMAND}",
     waits=True,
 )
@@ -79,8 +79,8 @@ def test_a_server_that_is_not_there():
 
 def test_what_is_no_address_is_said_before_anything_is_sent():
     post = ApprisePost()
-    assert "no address that apprise knows" in post.fault("bob@example.com")
-    assert "no address that apprise knows" in post.fault("slak://a/b/c")
+    assert "not a URL that apprise supports" in post.fault("bob@example.com")
+    assert "not a URL that apprise supports" in post.fault("slak://a/b/c")
     assert post.fault("mailto://user:password@example.com") == ""
 
 

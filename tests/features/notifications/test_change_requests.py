@@ -34,7 +34,7 @@ def test_while_it_waits_those_who_can_sign_hear_of_it_once_and_the_sponsor_does_
     sent = notifying.run()
     assert sent.keys() == {"a://bob", "a://carol"}
     assert sent["a://bob"].count(f"kubectl countersign approve {request}\n") == 1
-    assert (told(story, request) or {})["message"] == "Told: bob, carol."
+    assert (told(story, request) or {})["message"] == "Notified: bob, carol."
     assert notifying.run() == {}
 
 
@@ -45,7 +45,7 @@ def test_once_it_is_decided_the_sponsor_hears_too(story, notifying):
     sent = notifying.run()
     assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
     assert sent["a://alice"].startswith(
-        "Approved: delete namespace payments on prod-eu-1\nbob signed"
+        "Approved: delete namespace payments on prod-eu-1\nbob approved"
     )
     story.world.delete("namespaces", "payments")
     sent = notifying.run()
@@ -74,7 +74,7 @@ def test_a_reviewers_address_may_stand_under_their_username(story, tmp_path):
     notifying.write(**{"bob_example.com": "a://bob"})
     notifying.run()
     request = request_in(story.delete())
-    assert "Signature needed" in notifying.run()["a://bob"]
+    assert "Approval needed" in notifying.run()["a://bob"]
     assert story.sign(request).allowed
     assert "You approved this" in notifying.run()["a://bob"]
 
@@ -106,13 +106,13 @@ def test_who_was_not_told_is_named_on_the_request(story, notifying):
     assert condition["status"] == "False"
     assert (
         condition["message"]
-        == "Not told, because sending failed: bob. Not told, because they have no address: carol."
+        == "Not notified, because sending failed (see the operator's log): bob. Not notified, because they have no notification address: carol."
     )
     notifying.post.broken = set()
     assert "a://bob" in notifying.run(600, every=200), "it still waits, so the news is still some"
     assert (told(story, request) or {})[
         "message"
-    ] == "Told: bob. Not told, because they have no address: carol."
+    ] == "Notified: bob. Not notified, because they have no notification address: carol."
 
 
 def test_without_addresses_nothing_is_written_and_nothing_sent(story, tmp_path):
@@ -146,7 +146,7 @@ def test_a_decision_within_seconds_is_told_all_the_same(story, notifying):
     assert story.sign(request).allowed
     story.world.delete("namespaces", "payments")
     assert notifying.run()["a://carol"].startswith(
-        "Deleted: namespace payments on prod-eu-1\nbob signed."
+        "Deleted: namespace payments on prod-eu-1\nApproved by bob, and executed."
     )
 
 
@@ -243,4 +243,4 @@ def test_a_persons_own_change_disturbs_nobody_until_nobody_confirms_it(story, no
     sent = notifying.run(600)
     assert sent.keys() == {"a://dave"}
     assert sent["a://dave"].startswith("Not confirmed: delete namespace payments on prod-eu-1\n")
-    assert (told(story, request) or {})["message"] == "Told: dave."
+    assert (told(story, request) or {})["message"] == "Notified: dave."

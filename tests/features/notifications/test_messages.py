@@ -18,15 +18,15 @@ WAITS = {"outcome": "Pending"}
 def test_what_waits_says_all_that_one_needs_to_act():
     status = looked_at("Running", "running, 3 of 3 pods ready", lost="load balancer payments/web")
     news = news_of(REQUEST, {**WAITS, **status}, 'the "stack" is wedged', NOW)
-    assert news.title == "Signature needed: delete namespace payments on prod-eu-1"
+    assert news.title == "Approval needed: delete namespace payments on prod-eu-1"
     assert news.text.splitlines() == [
         "In use: yes, running, 3 of 3 pods ready (seen just now)",
-        "kiro, run by alice, asked for it.",
+        "kiro, run by alice, requested it.",
         "Lost for good: load balancer payments/web",
         "Can be brought back until 29 November: every object in it",
-        "To see it and sign, until 2026-11-23 12:00 UTC:",
+        "Review it before 2026-11-23 12:00 UTC:",
         f"kubectl countersign approve {REQUEST.meta.name}",
-        "The reason in its own words, unchecked: \"the 'stack' is wedged\"",
+        "Reason given by the requester (not verified): \"the 'stack' is wedged\"",
     ]
     assert news.waits
 
@@ -101,7 +101,7 @@ def test_one_that_waits_is_no_list():
     assert (
         "one list"
         not in together(
-            [News("Approved: a", "done"), News("Signature needed: b", "sign", waits=True)]
+            [News("Approved: a", "done"), News("Approval needed: b", "sign", waits=True)]
         ).text
     )
 
@@ -110,15 +110,15 @@ def test_several_begin_with_what_waits_and_a_flood_stays_readable():
     flood = together(
         [
             News("Approved: a", "done"),
-            *(News(f"Signature needed: {number}", "sign", waits=True) for number in range(30)),
+            *(News(f"Approval needed: {number}", "sign", waits=True) for number in range(30)),
         ]
     )
-    assert flood.title == "Signature needed: 0, and 30 more"
-    assert flood.text.count("Signature needed") == 10
-    assert flood.text.startswith(
-        "To read related requests as one list, and sign once: kubectl countersign\n"
+    assert flood.title == "Approval needed: 0, and 30 more"
+    assert flood.text.count("Approval needed") == 10
+    assert flood.text.startswith("To review related requests together: kubectl countersign\n")
+    assert flood.text.endswith(
+        "And 21 more. To list all pending change requests: kubectl countersign"
     )
-    assert flood.text.endswith("And 21 more. To see all that wait for you: kubectl countersign")
 
 
 def test_with_a_page_messages_link_to_their_request():

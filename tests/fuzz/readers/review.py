@@ -23,7 +23,7 @@ from tests.support.kinds import GROUP
 from tests.support.objects import KIRO, key_of, user
 from tests.support.replicas import Replica, Story, request_in
 
-EXCUSE: Final = "is not known here yet"
+EXCUSE: Final = "is not in the webhook's cache yet"
 
 
 def _story() -> Story:

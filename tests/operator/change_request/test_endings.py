@@ -46,7 +46,7 @@ def test_executed_once_the_target_is_seen_to_go(story, operator, how):
     status = see(operator)
     assert (status["outcome"], status["message"]) == (
         "Executed",
-        "bob signed. Approved and executed.",
+        "Approved by bob, and executed.",
     )
     assert holds(status) == {"Approved": "True", "Settled": "True"}
     assert reasons(operator)[-1] == "Executed"
@@ -95,7 +95,7 @@ def test_a_request_that_nobody_has_to_sign_is_over_until_somebody_has_to(story, 
     assert status["outcome"] == "Expired"
     assert (
         status["message"]
-        == "Nobody has to sign any more: no environment holds this change back from erin@example.com any more."
+        == "Approval is no longer needed: no ProtectedEnvironment restricts this change for erin@example.com any more."
     )
     assert {each["reason"] for each in status["conditions"]} == {"NotNeeded"}
     looks = len(operator.api.calls)
@@ -125,7 +125,7 @@ def test_a_request_to_change_what_was_changed_since_is_over(story, operator):
     status = see(operator)
     assert status["outcome"] == "Expired"
     assert (
-        "default has been changed since, so the same command makes a new request"
+        "default has changed since the request, so running the command again creates a new change request"
         in status["message"]
     )
 

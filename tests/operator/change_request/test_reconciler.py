@@ -149,7 +149,10 @@ def test_a_quorum_approves(story, operator):
     status = see(operator, after=MINUTE)
     assert status["outcome"] == "Approved"
     assert status["approvals"] == [{"reviewer": "bob", "key": "main", "at": "2026-11-22T12:01:00Z"}]
-    assert status["message"] == "bob signed: the same request passes until 2026-11-22T13:01:00Z."
+    assert (
+        status["message"]
+        == "bob approved. The requester can now run the same command again, until 2026-11-22T13:01:00Z."
+    )
     assert holds(status) == {"Approved": "True", "Settled": "True"}
     assert reasons(operator) == ["Pending", "Approved"]
 
@@ -181,7 +184,9 @@ def test_each_approval_says_whether_it_counts(story, operator):
             "Approved",
             id="one that does not hold the requester back does not",
         ),
-        pytest.param({"mode": "Audit"}, KIRO_USER, "Approved", id="nor does one that only audits"),
+        pytest.param(
+            {"mode": "Audit"}, KIRO_USER, "Approved", id="nor does one that changes to Audit mode"
+        ),
     ],
 )
 def test_environments_that_came_after_the_signature(story, operator, more, by, outcome):
@@ -219,7 +224,7 @@ def test_a_key_that_is_revoked_takes_its_approval_back(story, operator):
     story.change("reviewers", "bob", keys=[])
     status = see(operator)
     assert status["outcome"] == "Pending"
-    assert "One signature does not count: " in status["message"]
+    assert "One Approval does not count: " in status["message"]
     assert "not registered for bob" in status["message"]
     assert holds(status) == {"Approved": "False", "Settled": "False"}
 
@@ -246,7 +251,7 @@ def test_what_was_done_stays_done_whatever_becomes_of_the_keys(story, operator, 
     status = see(operator, after=MINUTE)
     assert (status["outcome"], status["message"]) == (
         "Executed",
-        "bob and carol signed. Approved and executed.",
+        "Approved by bob and carol, and executed.",
     )
 
 

@@ -39,7 +39,7 @@ def signed(story, answer, verdict="Approve"):
 
 
 def test_a_stop_is_called_one_and_covers_no_deletion(story, kind):
-    assert "Not stopped" in stop(story, kind).message
+    assert "Not scaled to zero" in stop(story, kind).message
     title = change_of(story.world.get("changerequests", signed(story, stop(story, kind))))
     assert (title.split()[0], title.partition("/")[2]) == ("Stop", "web (3 replicas)")
     change(story, kind, replicas=5)

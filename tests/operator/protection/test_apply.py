@@ -177,7 +177,9 @@ class TestUntilTheGuardsAreTakenUp:
 
     async def test_that_they_do_not_is_an_error_which_says_why(self):
         world = refusing(50)
-        with pytest.raises(ApiError, match="a mutating policy or webhook changes it: remove that"):
+        with pytest.raises(
+            ApiError, match="must remove the mutating policy or webhook that changes it"
+        ):
             await world.maintain()
         assert f"{POLICIES}/countersign-records" in world.api.objects, "it keeps no other back"
         await world.maintain()

@@ -103,8 +103,8 @@ def test_a_sentence_says_what_and_by_whom():
 
     changed = repair(What.CHANGED, ('spec.failurePolicy: "Fail" -> "Ignore"',), "kubectl-patch")
     assert changed.startswith(
-        "Somebody changed the guard ValidatingAdmissionPolicy/countersign-guards by what calls itself 'kubectl-patch'"
+        "Somebody changed Countersign's admission object ValidatingAdmissionPolicy/countersign-guards (field manager 'kubectl-patch', unverified)"
     )
     assert "21 ms" in changed
     assert 'spec.failurePolicy: "Fail" -> "Ignore"' in changed
-    assert repair(What.DELETED).startswith("Somebody deleted the guard")
+    assert repair(What.DELETED).startswith("Somebody deleted Countersign's admission object")

@@ -32,6 +32,13 @@ def operator(story):
     return operator
 
 
+ADVICE = "If you did not expect this, look up who did it in the decision log."
+
+
+def weakened(what):
+    return f"Protection was weakened: {what}. {ADVICE}"
+
+
 def told(operator):
     operator.look(operator.drift)
     return [
@@ -61,7 +68,7 @@ def test_a_namespace_that_loses_its_label_is_told_of_once_with_before_and_after(
     relabel(story, a="1")
     [(kind, reason, message)] = told(operator)
     assert (kind, reason) == ("Namespace", "LeftEnvironment")
-    assert "left the environment prod: tier: prod -> (absent)" in message
+    assert "prod no longer covers this namespace: tier: prod -> (absent)" in message
     assert told(operator) == []
     assert shown(operator.metrics)[LEFT] == 1
 
@@ -107,7 +114,7 @@ def test_an_environment_that_is_narrowed_or_deleted_loses_them_all(story, operat
     story.change("protectedenvironments", "prod", namespaces={"selector": {"matchLabels": PROD}})
     told(operator)
     story.world.delete("protectedenvironments", "prod")
-    assert told(operator)[0][1:] == ("ProtectionWeakened", "an environment is deleted.")
+    assert told(operator)[0][1:] == ("ProtectionWeakened", weakened("an environment is deleted"))
     assert shown(operator.metrics)[LEFT] == 50
 
 
@@ -205,9 +212,17 @@ def test_what_cannot_be_noted_is_tried_again_and_tells_nothing_twice(story, oper
 
 def test_weakened_deleted_and_registered(story, operator):
     story.change("protectedenvironments", "prod", mode="Audit")
-    assert told(operator) == [("ProtectedEnvironment", "ProtectionWeakened", "it only audits.")]
+    assert told(operator) == [
+        (
+            "ProtectedEnvironment",
+            "ProtectionWeakened",
+            weakened("it changes to Audit mode"),
+        )
+    ]
     story.change("agentidentities", "kiro", sponsors=["carol"])
-    assert told(operator) == [("AgentIdentity", "ProtectionWeakened", "its sponsors change.")]
+    assert told(operator) == [
+        ("AgentIdentity", "ProtectionWeakened", weakened("its sponsors change"))
+    ]
     story.world.delete("agentidentities", "kiro")
     story.change(
         "reviewers",
@@ -216,8 +231,16 @@ def test_weakened_deleted_and_registered(story, operator):
     )
     operator.look(operator.drift)
     assert [(event["reason"], event["type"], event["message"]) for event in operator.told()] == [
-        ("ProtectionWeakened", "Warning", "an agent is no longer recognised."),
-        ("Registered", "Normal", "Who may sign has changed: a key is added."),
+        (
+            "ProtectionWeakened",
+            "Warning",
+            weakened("an agent is unregistered"),
+        ),
+        (
+            "Registered",
+            "Normal",
+            f"The reviewers or their keys have changed: a key is added. {ADVICE}",
+        ),
     ]
     metrics = shown(operator.metrics)
     kinds = ("protectedenvironments", "agentidentities", "reviewers")

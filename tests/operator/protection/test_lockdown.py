@@ -209,9 +209,9 @@ def test_glass_is_told_when_announced_when_broken_and_when_whole_again(story, op
         told.append([event["reason"] for event in operator.told()])
     assert told == [["GlassAnnounced"], [], ["GlassBroken"], [], ["GlassWhole"]]
     assert [news.title for news in operator.news] == [
-        "Soon people will need no signatures on prod-eu-1",
-        "People need no signatures now on prod-eu-1",
-        "People need signatures again on prod-eu-1",
+        "Break-glass announced: people will soon need no approval on prod-eu-1",
+        "Break-glass is active: people need no approval on prod-eu-1",
+        "Break-glass has ended on prod-eu-1",
     ]
     records = [json.loads(line) for line in operator.log.lines[1:]]
     assert [record["glass"]["state"] for record in records] == [

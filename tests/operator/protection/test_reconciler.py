@@ -141,8 +141,8 @@ class TestConditions:
             "Satisfiable",
             holds=False,
             reason="TooFewReviewers",
-            message="4 signatures are required, 4 people could sign: register more Reviewers, or require fewer. "
-            "Until then, people can register Reviewers without signatures.",
+            message="4 approvals are required, 4 reviewers are eligible: register more Reviewers, or require fewer approvals. "
+            "Until then, Reviewers can be registered without approval.",
         )
         assert (
             condition(planned(view), "protectedenvironments", "team", "Satisfiable").holds is False
@@ -153,14 +153,14 @@ class TestConditions:
             environment("team", teams=("sre",)),
         )
         assert (
-            "An administrator has to break the glass"
+            "An administrator must use break-glass"
             in condition(planned(closed), "protectedenvironments", "many", "Satisfiable").message
         )
         with_sponsor = replace(
             closed, reviewers={**closed.reviewers, "erin": person("erin", keys=())}
         )
         assert (
-            "while somebody can sign"
+            "while enough are left to approve"
             in condition(
                 planned(with_sponsor), "protectedenvironments", "many", "Satisfiable"
             ).message
@@ -191,7 +191,7 @@ class TestConditions:
             (False, "KeysExpired"),
             (True, "HasKey"),
         ]
-        assert said[2].message == "Signs with new."
+        assert said[2].message == "Can approve with these keys: new."
 
 
 class TestActing:
@@ -245,9 +245,7 @@ class TestActing:
             "TooFewReviewers",
             "default",
         )
-        assert (
-            "An administrator has to break the glass (docs/breaking-glass.md)" in event["message"]
-        )
+        assert "An administrator must use break-glass (docs/breaking-glass.md)" in event["message"]
 
     def test_an_agent_is_in_force_once_its_own_guards_are_loaded(self, story, operator):
         """Later changes do not put that off."""

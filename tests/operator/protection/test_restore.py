@@ -165,7 +165,7 @@ class TestRewriting:
         world.api.policy = weakened
         with pytest.raises(
             ApiError,
-            match=r'changes ValidatingWebhookConfiguration countersign: remove that.*"Fail" -> "Ignore"',
+            match=r'changes ValidatingWebhookConfiguration countersign\. Remove that.*"Fail" -> "Ignore"',
         ):
             await world.maintain()
         world.api.policy = defaulted

@@ -94,7 +94,7 @@ class TestEmptying:
     def test_to_zero_in_the_object(self, group, resource):
         is_refused(
             ask("UPDATE", resource, deployment(0), deployment(3), group=group),
-            "may not scale to zero",
+            "may not scale this workload to zero",
         )
         for before, after in ((3, 1), (1, 5), (0, 0), (0, 2)):
             passes(ask("UPDATE", resource, deployment(after), deployment(before), group=group))

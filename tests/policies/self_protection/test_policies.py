@@ -345,6 +345,6 @@ def test_the_namespace_goes_after_helm_has_uninstalled(user, name, labels, right
     )
     found = set(refusals(ALL, ask))
     assert all(
-        "First: helm uninstall countersign --namespace countersign" in each for each in found
+        "first: helm uninstall countersign --namespace countersign" in each for each in found
     )
     assert bool(found) is is_refused

@@ -36,12 +36,12 @@ class SubjectModel(Closed):
     All of its fields must match.
     """
 
-    kind: Annotated[SubjectKind, Field(description="What `name` is the name of.")]
+    kind: Annotated[SubjectKind, Field(description="The kind of subject, as in a RoleBinding.")]
     name: Annotated[
         _Glob,
         Field(
-            description="ServiceAccount: its name, or * for every account of the namespace. "
-            "User: an anchored glob with * and ?, for an agent in upper or lower case. Group: its exact name."
+            description="ServiceAccount: its name, or * for all ServiceAccounts of the namespace. "
+            "User: the username, in which * and ? are wildcards; for an agent, case is ignored. Group: its exact name."
         ),
     ]
     namespace: Annotated[
@@ -52,7 +52,7 @@ class SubjectModel(Closed):
         tuple[Annotated[str, Field(min_length=1, max_length=256)], ...],
         Field(
             max_length=16,
-            description="Groups that the requester must hold as well, all of them.",
+            description="The subject matches only a requester who is also in all of these groups.",
             json_schema_extra=SET,
         ),
     ] = ()
@@ -66,7 +66,7 @@ class SubjectModel(Closed):
         Field(
             default_factory=dict,
             max_length=16,
-            description="Extra values of the requester: for each key one of these globs must match.",
+            description="The subject matches only if, for each key, a value in the requester's userInfo.extra matches one of these globs.",
         ),
     ]
 
@@ -80,12 +80,12 @@ SUBJECT_RULES = {
     "x-kubernetes-validations": [
         rule(
             "(self.kind == 'ServiceAccount') == has(self.__namespace__)",
-            "a ServiceAccount needs its namespace, and nothing else has one",
+            "set namespace for a ServiceAccount, and omit it for a User or Group",
         ),
         rule(
             "self.kind != 'ServiceAccount' || self.name == '*' || "
             "(size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))",
-            "a ServiceAccount is named in full, or by * alone for every account of its namespace",
+            "write the ServiceAccount's exact name, or * alone for all ServiceAccounts of its namespace",
         ),
     ]
 }
@@ -99,14 +99,14 @@ class AgentIdentitySpec(Closed):
         tuple[Username, ...],
         Field(
             max_length=64,
-            description="The people who run the agent: names of Reviewers, or usernames. They never sign for what it does.",
+            description="The people who run the agent: names of Reviewers, or usernames. They cannot approve its change requests.",
             json_schema_extra=SET,
         ),
     ] = ()
     sponsor_from: Annotated[
         Literal["Username"] | None,
         Field(
-            description="Username: the agent uses its human's own name, and that human is the sponsor."
+            description="Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor."
         ),
     ] = None
     subjects: Annotated[
@@ -114,7 +114,7 @@ class AgentIdentitySpec(Closed):
         Field(
             min_length=1,
             max_length=256,
-            description="Who the agent is to the API server: any of these.",
+            description="The agent's identities. A request that matches any of them comes from this agent.",
             json_schema_extra=ATOMIC,
         ),
     ]
@@ -129,15 +129,22 @@ class SuspensionModel(Closed):
             min_length=1,
             max_length=32,
             pattern=WORD,
-            description=f"Random. The agent is resumed once the annotation {ANNOTATION_RESUMED} has this value.",
+            description=f"A random ID. The agent is resumed once the annotation {ANNOTATION_RESUMED} has this value.",
         ),
     ]
     by: Annotated[
         Username, Field(description="Who suspended the agent. The API server checks the name.")
     ]
-    since: Annotated[Time, Field(description="When, by that person's clock.")]
+    since: Annotated[
+        Time,
+        Field(description="When the agent was suspended, by the clock of the person who did it."),
+    ]
     reason: Annotated[
-        str, Field(max_length=MAX_REASON, description="Why. The agent reads it in each denial.")
+        str,
+        Field(
+            max_length=MAX_REASON,
+            description="Why the agent was suspended. The agent sees this in each denial.",
+        ),
     ] = ""
 
 
@@ -176,7 +183,7 @@ class AgentIdentityStatus(Status):
         tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...],
         Field(
             max_length=16,
-            description="The open bypasses, the gravest first: who grants them, and the remedy.",
+            description="One sentence for each way in which the agent's permissions bypass Countersign, the most severe first. Programs should read bypassDetails.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -205,14 +212,14 @@ AGENT_IDENTITY = Kind(
     kind="AgentIdentity",
     plural="agentidentities",
     short="agid",
-    description="Who is an agent, and whose: requests of these subjects are held back by protected environments until a second human has signed.",
+    description="Registers identities as an AI agent, and names the people who run it. The agent's destructive changes in a ProtectedEnvironment then require a reviewer's approval.",
     spec=AgentIdentitySpec,
     status=AgentIdentityStatus,
     spec_extra={
         "x-kubernetes-validations": [
             rule(
                 "(has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)",
-                "an agent has a sponsor: name one in sponsors, or set sponsorFrom: Username",
+                "an agent needs a sponsor, the person who runs it: name one in sponsors, or set sponsorFrom: Username",
             )
         ]
     },
@@ -235,7 +242,7 @@ AGENT_IDENTITY = Kind(
         Column(
             "Why",
             '.status.conditions[?(@.type=="Held")].reason',
-            "The gravest bypass that is open.",
+            "The most severe bypass that the agent's permissions allow.",
         ),
         Column(
             "Suspended",

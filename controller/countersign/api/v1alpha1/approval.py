@@ -28,18 +28,20 @@ class ApprovalSpec(Closed):
     """A verdict and its signature. Immutable: to withdraw an approval, reject the request."""
 
     change_request: Annotated[ObjectName, Field(description="The name of the ChangeRequest.")]
-    reviewer: Annotated[ObjectName, Field(description="The name of the Reviewer who signed.")]
+    reviewer: Annotated[
+        ObjectName, Field(description="The name of the Reviewer who approves, rejects or confirms.")
+    ]
     decision: Annotated[
         ReviewerVerdict,
         Field(
-            description="Approve or Reject. One rejection ends the request. Confirm: of your own request, by a touch."
+            description="Approve or Reject; one rejection ends the change request. Confirm approves your own request with a confirming key, if the environment sets peopleConfirm."
         ),
     ]
     comment: Annotated[
         str,
         Field(
             max_length=1000,
-            description="Why. After a rejection the requester reads it in the status of the ChangeRequest.",
+            description="The reviewer's reason. After a rejection, the requester sees it in the status of the ChangeRequest.",
         ),
     ] = ""
     signature: Annotated[
@@ -47,7 +49,7 @@ class ApprovalSpec(Closed):
         Field(
             min_length=1,
             max_length=16_384,
-            description="What ssh-keygen -Y sign wrote over the change request's statement, with the signature namespace "
+            description="The output of ssh-keygen -Y sign for the ChangeRequest's spec.statement, with the signature namespace "
             f"approve@{GROUP}, reject@{GROUP} or confirm@{GROUP}.",
         ),
     ]
@@ -72,7 +74,7 @@ APPROVAL = Kind(
     kind="Approval",
     plural="approvals",
     short="appr",
-    description="One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or on the page.",
+    description="One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or in the web UI.",
     spec=ApprovalSpec,
     status=ApprovalStatus,
     spec_extra=IMMUTABLE,
@@ -80,7 +82,9 @@ APPROVAL = Kind(
     columns=(
         Column("Decision", ".spec.decision", "The verdict."),
         Column("Reviewer", ".spec.reviewer", "Who signed."),
-        Column("Change-Request", ".spec.changeRequest", "What was signed."),
+        Column(
+            "Change-Request", ".spec.changeRequest", "The ChangeRequest that this verdict is for."
+        ),
         Column("Comment", ".spec.comment", "Why.", wide=True),
         AGE,
     ),

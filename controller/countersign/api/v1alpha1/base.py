@@ -47,13 +47,13 @@ CLOUD_ROLE: Final = f"^({'|'.join(ROLES.values())})$"
 ONE_LINE: Final = "^[[:space:]]*.+[[:space:]]*$"
 
 SHAPES: Final[Mapping[str, str]] = {
-    DNS_LABEL: "write small letters and digits, with '-' only between them, and no blanks",
-    DNS_SUBDOMAIN: "write the name that `kubectl get` lists, not a username: small letters and digits, with '-' and '.' only between them, and no blanks",
+    DNS_LABEL: "write lowercase letters and digits, with '-' only between them, and no spaces",
+    DNS_SUBDOMAIN: "write the name that `kubectl get` lists, not a username: lowercase letters and digits, with '-' and '.' only between them, and no spaces",
     API_GROUP: "write an API group without its version, such as apps or argoproj.io",
-    PLURAL: "write the plural name in small letters, such as configmaps",
+    PLURAL: "write the plural name in lowercase letters, such as configmaps",
     LABEL_KEY: "write a label's key, such as team or example.com/team",
     LABEL_VALUE: "write a label's value: letters and digits, with '-', '.' and '_' only between them",
-    WORD: "write letters and digits, with '-', '.' and '_' only between them, and no blanks",
+    WORD: "write letters and digits, with '-', '.' and '_' only between them, and no spaces",
     DIGEST: "write sha256: and 64 hex digits",
     LIST_LINE: "write a line of the signed list: what sha256sum prints for a file that has a change request's statement and its name",
     CLOUD_ROLE: f"write {ROLE_FORMS}",
@@ -86,7 +86,7 @@ IMMUTABLE: Final = {
     "x-kubernetes-validations": [
         rule(
             "self == oldSelf",
-            "a signature stands on this: it cannot be changed, create another one",
+            "this is immutable, because a signature covers it; create a new object instead",
         )
     ]
 }
@@ -169,16 +169,19 @@ class ConditionModel(Closed):
     type: Annotated[
         str, Field(min_length=1, max_length=316, description="CamelCase name of the condition.")
     ]
-    status: Annotated[Literal["True", "False", "Unknown"], Field(description="Whether it holds.")]
+    status: Annotated[
+        Literal["True", "False", "Unknown"], Field(description="True, False or Unknown.")
+    ]
     observed_generation: Annotated[
         StrictInt | None,
-        Field(ge=0, description="The generation of the object that this was seen on."),
+        Field(ge=0, description="The metadata.generation that this condition describes."),
     ] = None
     last_transition_time: Annotated[Time, Field(description="When the status last changed.")]
     reason: Annotated[
-        str, Field(min_length=1, max_length=1024, description="One CamelCase word for machines.")
+        str,
+        Field(min_length=1, max_length=1024, description="The reason in CamelCase, for programs."),
     ]
-    message: Annotated[str, Field(max_length=4096, description="One sentence for people.")]
+    message: Annotated[str, Field(max_length=4096, description="A human-readable explanation.")]
 
 
 class Status(Closed):
@@ -189,7 +192,8 @@ class Status(Closed):
         Field(max_length=32, description="Conditions by type.", json_schema_extra=list_map("type")),
     ] = ()
     observed_generation: Annotated[
-        StrictInt | None, Field(ge=0, description="The generation that this status is about.")
+        StrictInt | None,
+        Field(ge=0, description="The metadata.generation that this status describes."),
     ] = None
 
 
@@ -217,7 +221,9 @@ class Column:
     wide: bool = False
 
 
-AGE: Final = Column("Age", ".metadata.creationTimestamp", "Since when.", type="date")
+AGE: Final = Column(
+    "Age", ".metadata.creationTimestamp", "When the object was created.", type="date"
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,11 @@ class CloudAccountModel(Closed):
     name: Annotated[ObjectName, Field(description="The name of the ServiceAccount.")]
     role: Annotated[
         str,
-        Field(max_length=256, pattern=CLOUD_ROLE, description=f"Who it is there: {ROLE_FORMS}."),
+        Field(
+            max_length=256,
+            pattern=CLOUD_ROLE,
+            description=f"The cloud identity that the ServiceAccount can assume: {ROLE_FORMS}.",
+        ),
     ]
     audience: Annotated[
         str,
@@ -38,11 +42,16 @@ class CloudAccountModel(Closed):
         ),
     ]
     use_within: Annotated[
-        Duration | None, Field(description="How long signatures buy new tokens. Left out: 1h.")
+        Duration | None,
+        Field(
+            description="For how long after approval the requester can get new tokens. Default: 1h."
+        ),
     ] = None
     unsigned: Annotated[
         StrictBool | None,
-        Field(description="Nobody has to sign. Only for a role that can delete nothing."),
+        Field(
+            description="If true, no approval is required. Set it only for a role that can delete nothing."
+        ),
     ] = None
 
     def account(self) -> CloudAccount:

@@ -111,7 +111,7 @@ class NamespacesModel(Closed):
     selector: Annotated[
         SelectorModel,
         Field(
-            description="By their labels; left out: every namespace.",
+            description="Selects namespaces by label. Default: all namespaces.",
             json_schema_extra={"x-kubernetes-map-type": "atomic"},
         ),
     ] = SelectorModel()
@@ -124,12 +124,14 @@ class NamespacesModel(Closed):
 class ApprovalRulesModel(Closed):
     """Who must sign, and how long that holds."""
 
-    required: Annotated[StrictInt, Field(ge=1, le=20, description="How many people must sign.")] = 1
+    required: Annotated[
+        StrictInt, Field(ge=1, le=20, description="How many reviewers must approve.")
+    ] = 1
     teams: Annotated[
         tuple[Team, ...],
         Field(
             max_length=64,
-            description="Only members of one of these teams count; left out: every Reviewer.",
+            description="Only members of these teams may approve. Default: all Reviewers.",
             json_schema_extra=SET,
         ),
     ] = ()
@@ -140,7 +142,7 @@ class ApprovalRulesModel(Closed):
     use_within: Annotated[
         Duration,
         Field(
-            description="How long an approved change can be made, counted from the last required signature.",
+            description="How long an approved change can be made, counted from the last required approval.",
             json_schema_extra={"default": render_duration(_USE_WITHIN)},
         ),
     ] = _USE_WITHIN
@@ -173,11 +175,16 @@ class GlassModel(Closed):
     """An announcement that people need no signatures for an hour."""
 
     since: Annotated[
-        Time, Field(alias="from", description="When it begins. It ends after one hour.")
+        Time, Field(alias="from", description="When break-glass begins. It ends after one hour.")
     ]
     by: Annotated[Username, Field(description="Your own username.")]
     why: Annotated[
-        str, Field(min_length=10, max_length=500, description="Why, for everybody to read.")
+        str,
+        Field(
+            min_length=10,
+            max_length=500,
+            description="Why you need break-glass. Everybody can read this.",
+        ),
     ]
 
     def glass(self) -> Glass:
@@ -193,12 +200,18 @@ class LockdownModel(Closed):
     incident: Annotated[
         Incident,
         Field(
-            description="To end the lockdown, people write this into spec.lockdownLifted after they have investigated."
+            description="The incident's ID. To end the lockdown after you have investigated, copy it into spec.lockdownLifted."
         ),
     ]
     since: Annotated[Time, Field(description="When the tampering was noticed.")]
-    guard: Annotated[str, Field(max_length=300, description="Which guard.")]
-    what: Annotated[str, Field(max_length=1000, description="What happened to the guard.")]
+    guard: Annotated[
+        str,
+        Field(
+            max_length=300,
+            description="The admission policy or webhook configuration that was tampered with.",
+        ),
+    ]
+    what: Annotated[str, Field(max_length=1000, description="What was done to it.")]
 
     def lockdown(self) -> Lockdown:
         return Lockdown(self.incident, self.since, self.guard, self.what)
@@ -209,13 +222,13 @@ class ProtectedEnvironmentSpec(Closed):
 
     namespaces: Annotated[
         NamespacesModel,
-        Field(description="The namespaces of the environment; left out: every namespace."),
+        Field(description="The namespaces of the environment. Default: all namespaces."),
     ] = NamespacesModel()
     protect_from: Annotated[
         ProtectFrom,
         Field(
-            description="Agents: only agents are held back. People: humans too. "
-            "Everyone: ServiceAccounts too, but never the cluster's own controllers."
+            description="Whose changes require approval. Agents: only registered agents. People: also humans. "
+            "Everyone: also ServiceAccounts, but never the cluster's own controllers."
         ),
     ]
     exceptions: Annotated[
@@ -223,72 +236,74 @@ class ProtectedEnvironmentSpec(Closed):
         Field(
             alias="except",
             max_length=64,
-            description="Requesters that are let through; never agents.",
+            description="Identities that need no approval. Agents cannot be exempted.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
     own_work: Annotated[
         Duration | None,
         Field(
-            description="How long people and agents may delete what they created themselves, if nobody else's work goes with it; omitted: never."
+            description="For how long people and agents may delete what they created without approval, unless that also deletes somebody else's objects. Default: never."
         ),
     ] = None
     protect: Annotated[
         Protect | None,
         Field(
-            description="Everything (or left out): also what runs in the namespaces (Deployments, StatefulSets, DaemonSets, CronJobs) and what makes it reachable "
-            "(Services, Ingresses, Gateways and their routes). Data: only namespaces, and what holds or owns data."
+            description="Which deletions require approval. Data: namespaces, and objects that hold or own data. "
+            "Everything (the default): also Deployments, StatefulSets, DaemonSets, CronJobs, Services, Ingresses, Gateways and their routes."
         ),
     ] = None  # no default: it would change stored environments, and so the acts that people have signed for
     mode: Annotated[
         Mode,
         Field(
-            description="Audit allows everything and records what it would refuse. Going back from Enforce is a guarded change."
+            description="Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect data and Countersign itself deny in both modes. Changing Enforce to Audit requires approval."
         ),
     ] = Mode.ENFORCE
     approvals: Annotated[
-        ApprovalRulesModel, Field(description="Who must sign, and how long that holds.")
+        ApprovalRulesModel,
+        Field(description="Who must approve, and for how long an approval is valid."),
     ] = ApprovalRulesModel()
     people_confirm: Annotated[
         StrictBool | None,
         Field(
-            description="Whether people let their own changes through by touching a key, in place of other people's signatures. "
-            "Agents need signatures as before."
+            description="Whether people may confirm their own changes by touching a confirming key, instead of asking a reviewer. "
+            "Agents still need approval."
         ),
     ] = None  # no default, as above
     registration: Annotated[
         Registration | None,
         Field(
-            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}. Open (or left out): Reviewers may be registered freely. "
-            "Closed, for good: registering one is a guarded change. The operator closes it."
+            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}. Open (the default): Reviewers can be registered without approval. "
+            "Closed: that requires approval. The operator closes registration, and it cannot be reopened."
         ),
     ] = None
     lockdown_lifted: Annotated[
         Incident | None,
         Field(
-            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}. The incident (status.lockdown.incident) that people have looked into: "
-            "its lockdown ends. A guarded change for everybody: a second human signs for it."
+            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}. Set it to status.lockdown.incident to end that lockdown. "
+            "This always requires approval."
         ),
     ] = None
     glass: Annotated[
         GlassModel | None,
         Field(
-            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}, set by a human: for one hour people (never agents) need no "
-            "signatures. It has to be announced ahead, and everybody is told. To end it, remove this field."
+            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}, set by a human. "
+            "Break-glass: for one hour, people (never agents) need no approval. It must be announced ahead, and Countersign reports it. "
+            "To end it, remove this field."
         ),
     ] = None
     keep_deleted: Annotated[
         DurationOrNone | None,
         Field(
-            description="How long volumes and copies of what people sign away are kept, so that `kubectl countersign undo` can bring them back. "
-            f"Left out: {render_duration(KEEP_DELETED)}. 0s keeps nothing."
+            description="For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: "
+            f"{render_duration(KEEP_DELETED)}. 0s retains nothing."
         ),
     ] = None  # no default, as above
     resources: Annotated[
         tuple[ResourceModel, ...],
         Field(
             max_length=64,
-            description="Further kinds whose deletion is held back: in the environment's namespaces, or everywhere when cluster-scoped.",
+            description="Additional kinds whose deletion requires approval: in the environment's namespaces, or everywhere when cluster-scoped.",
             json_schema_extra=list_map("group", "resource"),
         ),
     ] = ()
@@ -296,15 +311,15 @@ class ProtectedEnvironmentSpec(Closed):
         tuple[CloudAccountModel, ...],
         Field(
             max_length=256,
-            description="ServiceAccounts that a cloud trusts. Their tokens, workloads, pods and annotations need signatures: "
-            "for agents, and for people whom this environment holds back.",
+            description="ServiceAccounts with access to a cloud account. "
+            "Getting their tokens, running or entering their pods, and changing their annotations require approval, for agents and for the people that protectFrom covers.",
             json_schema_extra=list_map("namespace", "name"),
         ),
     ] = ()
     when_agents_can_impersonate: Annotated[
         Literal["Report", "Widen"] | None,
         Field(
-            description="Has no effect. Set protectFrom to also hold back the people and accounts that an agent could impersonate."
+            description="Has no effect. Set protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate."
         ),
     ] = None
 
@@ -318,15 +333,15 @@ class ProtectedEnvironmentStatus(Status):
     lockdown: Annotated[
         LockdownModel | None,
         Field(
-            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}: the last one, lifted or not."
+            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}. The most recent lockdown, even if it has ended."
         ),
     ] = None
     stronger_accounts: Annotated[
         tuple[Annotated[str, Field(max_length=1000)], ...],
         Field(
             max_length=21,
-            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}: ServiceAccounts that are no agents and may do what agents may not, "
-            "the gravest first. Agents are kept from using them.",
+            description=f"Only in the environment {DEFAULT_ENVIRONMENT!r}. Privileged ServiceAccounts, which have permissions that agents may not have, the most privileged first. "
+            "Agents may not use them without approval.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()
@@ -336,42 +351,49 @@ PROTECTED_ENVIRONMENT = Kind(
     kind="ProtectedEnvironment",
     plural="protectedenvironments",
     short="penv",
-    description="A set of namespaces that nobody deletes until enough people have signed. "
-    "If several environments cover a namespace, all must be satisfied.",
+    description="A set of namespaces in which destructive changes require approval. "
+    "By default this applies only to registered agents, and people delete freely; see spec.protectFrom. "
+    "If several environments cover a namespace, the requirements of all apply.",
     spec=ProtectedEnvironmentSpec,
     status=ProtectedEnvironmentStatus,
     rules=(
         rule(
             f"!has(self.spec.registration) || self.metadata.name == '{DEFAULT_ENVIRONMENT}'",
-            f"registration is a setting of the environment '{DEFAULT_ENVIRONMENT}' alone; leave it out here",
+            f"only the environment '{DEFAULT_ENVIRONMENT}' may set registration; remove the field",
             ".spec.registration",
         ),
         rule(
             f"self.metadata.name == '{DEFAULT_ENVIRONMENT}' || !(has(self.spec.lockdownLifted) || has(self.spec.glass))",
-            f"lockdownLifted and glass are settings of the environment '{DEFAULT_ENVIRONMENT}' alone; leave them out here",
+            f"only the environment '{DEFAULT_ENVIRONMENT}' may set lockdownLifted and glass; remove these fields",
             ".spec",
         ),
         rule(
             "!has(oldSelf.spec.registration) || oldSelf.spec.registration != 'Closed' || "
             "(has(self.spec.registration) && self.spec.registration == 'Closed')",
-            "registration is closed for good; leave registration: Closed in place (chart value default.registration=Closed)",
+            "registration cannot be reopened; keep registration: Closed (chart value default.registration=Closed)",
             ".spec.registration",
         ),
     ),
     columns=(
-        Column("Protect-From", ".spec.protectFrom", "Who is held back."),
-        Column("Mode", ".spec.mode", "Whether requests are refused, or only recorded."),
+        Column("Protect-From", ".spec.protectFrom", "Whose changes require approval."),
+        Column("Mode", ".spec.mode", "Whether protected changes are denied, or only recorded."),
         Column(
-            "Required", ".spec.approvals.required", "How many people must sign.", type="integer"
+            "Required",
+            ".spec.approvals.required",
+            "How many reviewers must approve.",
+            type="integer",
         ),
-        Column("Teams", ".spec.approvals.teams", "Whose signatures count."),
+        Column("Teams", ".spec.approvals.teams", "The teams that may approve."),
         Column(
             "In-Force",
             '.status.conditions[?(@.type=="InForce")].status',
-            "Whether the API server asks the webhook, and gets answers.",
+            "Whether the API server calls the webhook, and gets answers.",
         ),
         Column(
-            "Use-Within", ".spec.approvals.useWithin", "How long signatures may be used.", wide=True
+            "Use-Within",
+            ".spec.approvals.useWithin",
+            "For how long an approval is valid.",
+            wide=True,
         ),
         Column(
             "Own-Work",
@@ -382,13 +404,13 @@ PROTECTED_ENVIRONMENT = Kind(
         Column(
             "Registration",
             ".spec.registration",
-            "Whether Reviewers may still register freely.",
+            "Whether Reviewers can still be registered without approval.",
             wide=True,
         ),
         Column(
             "Satisfiable",
             '.status.conditions[?(@.type=="Satisfiable")].status',
-            "Whether enough people are registered who could sign.",
+            "Whether enough eligible reviewers are registered.",
         ),
         AGE,
     ),

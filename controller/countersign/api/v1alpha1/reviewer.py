@@ -27,7 +27,7 @@ MOST_KEYS: Final = 16
 """That one change may add: one statement can name them all (signatures/statement.py)."""
 _MOST_KEYS_IN_ALL: Final = 64
 
-_TOO_MANY: Final = f"add {MOST_KEYS} keys at most in one change, so that who signs for them can read each; add the others after it"
+_TOO_MANY: Final = f"add {MOST_KEYS} keys at most in one change, so that reviewers can check each; add the others afterwards"
 _FEW_NEW_KEYS: Final = {
     "x-kubernetes-validations": [
         rule(f"oldSelf.hasValue() || size(self) <= {MOST_KEYS}", _TOO_MANY)
@@ -50,7 +50,7 @@ class KeyModel(Closed):
             min_length=1,
             max_length=63,
             pattern=WORD,
-            description="What people call the key; shown beside each signature.",
+            description="A name for the key, shown beside each approval.",
         ),
     ]
     public_key: Annotated[
@@ -81,7 +81,7 @@ class ReviewerSpec(Closed):
         tuple[Team, ...],
         Field(
             max_length=64,
-            description="The teams this person signs for, as named in environments.",
+            description="This person's teams, as named in a ProtectedEnvironment's spec.approvals.teams.",
             json_schema_extra=SET,
         ),
     ] = ()
@@ -89,7 +89,7 @@ class ReviewerSpec(Closed):
         tuple[KeyModel, ...],
         Field(
             max_length=_MOST_KEYS_IN_ALL,
-            description="Keys whose signatures count. A sponsor who never signs needs none. Taking a key out revokes it at once.",
+            description="The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes it at once.",
             json_schema_extra=list_map("name") | _FEW_NEW_KEYS,
         ),
     ] = ()
@@ -98,8 +98,8 @@ class ReviewerSpec(Closed):
         tuple[KeyModel, ...],
         Field(
             max_length=_MOST_KEYS_IN_ALL,
-            description="Keys that this person touches to let their own changes through, where an environment says peopleConfirm. "
-            "They sign for nobody else. A second person always signs for a new one.",
+            description="Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm. "
+            "They cannot approve other requests. Adding one always requires approval.",
             json_schema_extra=list_map("name") | _FEW_NEW_KEYS,
         ),
     ] = ()
@@ -118,20 +118,18 @@ REVIEWER = Kind(
     kind="Reviewer",
     plural="reviewers",
     short="rvw",
-    description="One person who may sign change requests: the second human. A quorum counts the person once, with all usernames and keys.",
+    description="A person who may approve change requests. A quorum counts the person once, however many usernames and keys they have.",
     spec=ReviewerSpec,
     status=ReviewerStatus,
     columns=(
-        Column("Usernames", ".spec.usernames", "Who this person is to the API server."),
-        Column("Teams", ".spec.teams", "The teams this person signs for."),
+        Column("Usernames", ".spec.usernames", "This person's Kubernetes usernames."),
+        Column("Teams", ".spec.teams", "This person's teams."),
         Column("Key", ".spec.keys[0].name", "Name of the first key."),
-        Column(
-            "Key-Expires", ".spec.keys[0].notAfter", "Until when the first key counts.", wide=True
-        ),
+        Column("Key-Expires", ".spec.keys[0].notAfter", "When the first key expires.", wide=True),
         Column(
             "Last-Signed",
             ".status.lastSigned",
-            "When this person last signed something.",
+            "When this person last gave a verdict.",
             type="date",
             wide=True,
         ),

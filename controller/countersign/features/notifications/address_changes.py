@@ -96,7 +96,7 @@ class AddressChanges:
         if is_new:
             return
         uid = snapshot.default.meta.uid if snapshot.default else ""
-        sentence = f"An address of {address.name} was removed, or is not valid any more. Notifications no longer go there."
+        sentence = f"A notification address of {address.name} was removed or is no longer valid. If that was not intended, restore it in Countersign's notification Secret."
         await self._notices.tell(
             environment_notice(DEFAULT_ENVIRONMENT, uid, "AddressRemoved", sentence)
         )

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from apprise import NotifyBase
 
 _SECONDS: Final = 10.0  # for one message; apprise gives up earlier if a server is silent for 4 s
-_UNKNOWN: Final = "is no address that apprise knows (https://appriseit.com/services)"
+_UNKNOWN: Final = "is not a URL that apprise supports (https://appriseit.com/services)"
 _ENDS_EARLY: Final = (
     "has a special character in its username or password, so another server might get the password: "
     "write @ as %40, / as %2F, # as %23, ? as %3F, : as %3A and % as %25"

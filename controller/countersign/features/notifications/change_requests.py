@@ -197,9 +197,12 @@ def _told(status: JsonObject) -> str:
 def _condition(telling: _Telling) -> Condition:
     delivery = telling.delivery
     sentences = (
-        ("Told", _names(delivery.reached)),
-        ("Not told, because sending failed", _names(delivery.failed | delivery.left)),
-        ("Not told, because they have no address", telling.without_address),
+        ("Notified", _names(delivery.reached)),
+        (
+            "Not notified, because sending failed (see the operator's log)",
+            _names(delivery.failed | delivery.left),
+        ),
+        ("Not notified, because they have no notification address", telling.without_address),
     )
     message = " ".join(f"{what}: {listed(names, _NAMED)}." for what, names in sentences if names)
     holds = (
@@ -209,7 +212,10 @@ def _condition(telling: _Telling) -> Condition:
         and not telling.without_address
     )
     return Condition(
-        CONDITION, holds=holds, reason=telling.stage, message=message or "There was nobody to tell."
+        CONDITION,
+        holds=holds,
+        reason=telling.stage,
+        message=message or "There was nobody to notify.",
     )
 
 

@@ -49,17 +49,17 @@ def news_of(
             if deletes(document) or is_stop(document)
             else [harmless(_change(request))]
         ),
-        harmless(f"{who}{sponsors} asked for it."),
+        harmless(f"{who}{sponsors} requested it."),
         *fate,
-        f"To see it and sign, until {request.expires_at:%Y-%m-%d %H:%M} UTC:",
+        f"Review it before {request.expires_at:%Y-%m-%d %H:%M} UTC:",
         *link,
         f"kubectl countersign approve {request.meta.name}",
     ]
     if reason:  # last, since some services cut long messages at the end
         lines.append(
-            f'The reason in its own words, unchecked: "{harmless(reason).replace(chr(34), chr(39))}"'
+            f'Reason given by the requester (not verified): "{harmless(reason).replace(chr(34), chr(39))}"'
         )
-    return News(f"Signature needed: {what}", "\n".join(lines), waits=True)
+    return News(f"Approval needed: {what}", "\n".join(lines), waits=True)
 
 
 def unconfirmed(request: ChangeRequest, page: str) -> News:
@@ -67,8 +67,8 @@ def unconfirmed(request: ChangeRequest, page: str) -> News:
     again.
     """
     lines = [
-        f"{harmless(request.requester.username)} asked for this, and has not confirmed it by a touch.",
-        "If that is you, and you did not ask: an AI agent or somebody else uses your login. Touch nothing, and tell your platform team.",
+        f"{harmless(request.requester.username)} requested this change, and has not confirmed it with a confirming key.",
+        "If that is your username but you did not request it, an AI agent or somebody else is using your credentials. Do not confirm it, and tell your platform team.",
         *_link(request, page),
     ]
     return News(f"Not confirmed: {harmless(_what(request))}", "\n".join(lines), waits=True)
@@ -99,18 +99,17 @@ def _link(request: ChangeRequest, page: str) -> list[str]:
 def added(address: Address, cluster: str) -> News:
     """To an address that is new."""
     return News(
-        f"Messages for {address.name} about {cluster} come here from now on",
-        "Countersign sends one when a change request waits for a signature, and when it is decided.\n"
-        "To see what waits for you already: kubectl countersign",
+        f"Notifications for {address.name} about {cluster} now go to this address",
+        "Countersign sends one when a change request needs approval, and when it is decided.\nTo list the pending ones: kubectl countersign",
     )
 
 
 def removed(address: Address, cluster: str) -> News:
     """The last message to an address, so that nobody can silence it secretly."""
     return News(
-        f"Messages for {address.name} about {cluster} no longer come here",
-        "Somebody removed this address from Countersign's Secret. If you did not expect that, ask who runs the cluster.\n"
-        "To see what waits for you: kubectl countersign",
+        f"Notifications for {address.name} about {cluster} no longer go to this address",
+        "Somebody removed this address from Countersign's Secret. If you did not expect that, tell your platform team.\n"
+        "To list pending change requests: kubectl countersign",
     )
 
 
@@ -121,10 +120,10 @@ def together(news: Sequence[News]) -> News:
     ordered = sorted(news, key=lambda each: not each.waits)
     parts = [f"{each.title}\n{each.text}" for each in ordered[:_SHOWN]]
     if sum(each.waits for each in news) > 1:
-        parts.insert(0, "To read related requests as one list, and sign once: kubectl countersign")
+        parts.insert(0, "To review related requests together: kubectl countersign")
     if len(news) > _SHOWN:
         parts.append(
-            f"And {len(news) - _SHOWN} more. To see all that wait for you: kubectl countersign"
+            f"And {len(news) - _SHOWN} more. To list all pending change requests: kubectl countersign"
         )
     return News(
         f"{ordered[0].title}, and {len(news) - 1} more", "\n\n".join(parts), waits=ordered[0].waits
@@ -150,9 +149,9 @@ def _deleted(request: ChangeRequest) -> str:
     The status does not say which was done.
     """
     if request.target.kind in SCALED and request.change.replicas is None:
-        return "Deleted or stopped"
+        return "Deleted or scaled to zero"
     return (
-        "Deleted or without its address"
+        "Deleted, or load balancer removed"
         if request.target.kind == SERVICES and request.losses.load_balancers
         else "Deleted"
     )

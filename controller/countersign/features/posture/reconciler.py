@@ -242,7 +242,7 @@ class Postures:
         """
         if not self._rights.fault:
             return
-        message = f"The operator cannot read roles and bindings, so it cannot tell which bypasses are open: {self._rights.fault}"
+        message = f"The operator cannot read roles and bindings, so it cannot tell whether this agent can bypass Countersign. Check the operator's RBAC permissions. The error: {self._rights.fault}"
         condition = Condition(
             "Held", holds=None, reason="RightsUnknown", message=message[:_LONGEST]
         )
@@ -262,8 +262,11 @@ def held(posture: Posture) -> Condition:
         return Condition("Held", holds=None, reason="RightsOfPeople", message=BORROWED)
     if posture.open:
         names = ", ".join(opening.bypass.name for opening in posture.open)
-        message = f"No direct bypass is open. Indirect ones are: {names} (status.bypasses)."
+        message = f"The agent cannot bypass Countersign directly. For its indirect bypasses ({names}) and their remedies, see status.bypasses."
         return Condition("Held", holds=True, reason="OnlyIndirect", message=message)
     return Condition(
-        "Held", holds=True, reason="NoBypass", message="Its rights leave no known bypass open."
+        "Held",
+        holds=True,
+        reason="NoBypass",
+        message="The agent's permissions allow no known bypass of Countersign.",
     )

@@ -20,7 +20,9 @@ def store_condition(status: JsonObject, fault: str) -> tuple[Condition, ...]:
     if before.reason == NEVER_PROMISED or not read_progress(status).has_retention:
         message = f"The history cannot be written, so the deleted objects will be lost: {fault}"
         return (Condition(HISTORY_WRITABLE, holds=False, reason=NEVER_PROMISED, message=message),)
-    message = f"The deletion does not begin while the history cannot be written: {fault}"
+    message = (
+        f"The deletion is blocked while the history cannot be written. Remove the cause: {fault}"
+    )
     return (Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message),)
 
 

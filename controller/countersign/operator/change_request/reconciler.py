@@ -322,7 +322,7 @@ class Lifecycle:
         if request.meta.created is None or now - request.meta.created < _LOOK_EVERY:
             return ""
         if request.change.old not in self._current.get(request.target.uid, (request.change.old,)):
-            return f"{request.target.name} has been changed since, so the same command makes a new request"
+            return f"{request.target.name} has changed since the request, so running the command again creates a new change request"
         return why_not_needed(request, snapshot)
 
     async def _keep(

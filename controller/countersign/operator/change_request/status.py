@@ -123,16 +123,16 @@ def outcome_of(
     `why_not`: why nobody has to sign any more, or "".
     """
     if seen.done and signed and state.phase is not Phase.REJECTED:
-        return End(Outcome.EXECUTED, f"{listed(signed)} signed. Approved and executed.")
+        return End(Outcome.EXECUTED, f"Approved by {listed(signed)}, and executed.")
     if seen.gone and state.phase is not Phase.REJECTED:
         return End(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
     match state.phase:
         case Phase.PENDING if why_not:
-            return End(Outcome.EXPIRED, f"Nobody has to sign any more: {why_not}.", NOT_NEEDED)
+            return End(Outcome.EXPIRED, f"Approval is no longer needed: {why_not}.", NOT_NEEDED)
         case Phase.PENDING if seen.changed:
             return End(
                 Outcome.EXPIRED,
-                "The target was changed, so no signature would fit. The same command makes a new request.",
+                "The target object has changed, so this request can no longer be approved. If the change is still needed, run the command again to create a new request.",
                 OUTDATED,
             )
         case Phase.PENDING:
@@ -140,11 +140,11 @@ def outcome_of(
             if tally.confirmer:
                 return End(
                     Outcome.PENDING,
-                    f"Waiting until {tally.confirmer}, who asked, confirms it by a touch, until {timestamp(request.expires_at)}.",
+                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {timestamp(request.expires_at)}.",
                 )
-            missing = f"signatures ({tally.counted} of {tally.required} so far), until {timestamp(request.expires_at)}"
+            missing = f"approval ({tally.counted} of {tally.required} so far), until {timestamp(request.expires_at)}"
             passed_over = next(
-                (f" One signature does not count: {why}" for why in tally.refused.values()), ""
+                (f" One Approval does not count: {why}" for why in tally.refused.values()), ""
             )
             return End(
                 Outcome.PENDING, f"Waiting for {missing}{_by_environment(state)}.{passed_over}"
@@ -152,10 +152,10 @@ def outcome_of(
         case Phase.USABLE:
             until = state.tally.usable_until
             assert until is not None
-            verb = "confirmed it" if state.tally.confirmation else "signed"
+            verb = "confirmed it" if state.tally.confirmation else "approved"
             return End(
                 Outcome.APPROVED,
-                f"{listed(signed)} {verb}: the same request passes until {timestamp(until)}.",
+                f"{listed(signed)} {verb}. The requester can now run the same command again, until {timestamp(until)}.",
             )
         case Phase.REJECTED:
             rejection = state.tally.rejection
@@ -238,17 +238,23 @@ def approval_reports(
 def _counted(approval: Approval, counted: Iterable[str], refused: Mapping[str, str]) -> Condition:
     if approval.verdict is ReviewerVerdict.REJECT:
         return Condition(
-            "Counted", holds=True, reason="Rejection", message="It ends the change request."
+            "Counted",
+            holds=True,
+            reason="Rejection",
+            message="This rejection ends the change request.",
         )
     if approval.meta.name in counted:
         return Condition(
-            "Counted", holds=True, reason="Verified", message="The signature is valid, and counts."
+            "Counted",
+            holds=True,
+            reason="Verified",
+            message="The signature is valid, and the approval counts.",
         )
     return Condition(
         "Counted",
         holds=False,
         reason="NotCounted",
-        message=refused.get(approval.meta.name, "It does not count."),
+        message=refused.get(approval.meta.name, "This Approval does not count."),
     )
 
 

@@ -282,7 +282,7 @@ class GuardWriter:
             self._kept.pop(guard.path, None)
             raise ApiError(
                 0,
-                f"A mutating policy or webhook changes {guard.kind} {guard.name}: remove that. {'; '.join(missing[:3])}",
+                f"A mutating policy or webhook changes {guard.kind} {guard.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
             )
         self._kept[guard.path] = _Kept.of(guard, answer, last, judged)
 
@@ -337,7 +337,8 @@ class GuardWriter:
             except (NotFoundError, ConflictError) as error:
                 exists = isinstance(error, ConflictError)
         raise ConflictError(
-            409, f"The guard {guard.name} is being changed faster than it can be written."
+            409,
+            f"Something changes {guard.kind} {guard.name} faster than the operator can restore it. Find it in the API server's audit log.",
         )
 
     async def _read(self, path: str) -> JsonObject | None:

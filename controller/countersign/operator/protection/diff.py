@@ -43,13 +43,13 @@ class Repair:
     @property
     def sentence(self) -> str:
         """A short description, for an Event."""
-        who = f" by what calls itself {self.by!r}" if self.by else ""
-        return f"Somebody {self.what} the guard {self.guard}{who}; it was back {self.seconds * 1000:.0f} ms after that was noticed. {self._shown()}"
+        who = f" (field manager {self.by!r}, unverified)" if self.by else ""
+        return f"Somebody {self.what} Countersign's admission object {self.guard}{who}. The operator restored it in {self.seconds * 1000:.0f} ms. {self._shown()}"
 
     def _shown(self) -> str:
         if not self.lines:
-            return "The API server's audit log says who it was."
-        return f"{'; '.join(self.lines[:3])}{'; and more' if len(self.lines) > 3 else ''}. The API server's audit log says who it was."  # noqa: PLR2004  # as many as one reads
+            return "Look up who did it in the API server's audit log."
+        return f"{'; '.join(self.lines[:3])}{'; and more' if len(self.lines) > 3 else ''}. Look up who did it in the API server's audit log."  # noqa: PLR2004  # as many as one reads
 
 
 def differences(wanted: Any, found: Any) -> tuple[str, ...]:

@@ -87,9 +87,15 @@ class Drift:
         what = "; ".join(one.what)
         registers = one.plural == "reviewers"
         reason, sentence = (
-            ("Registered", f"Who may sign has changed: {what}.")
+            (
+                "Registered",
+                f"The reviewers or their keys have changed: {what}. If you did not expect this, look up who did it in the decision log.",
+            )
             if registers
-            else ("ProtectionWeakened", f"{what}.")
+            else (
+                "ProtectionWeakened",
+                f"Protection was weakened: {what}. If you did not expect this, look up who did it in the decision log.",
+            )
         )
         about = Target(
             group=GROUP, version=VERSION, resource=one.plural, name=one.meta.name, uid=one.meta.uid
@@ -107,7 +113,7 @@ class Drift:
                 name=one.namespace.name,
                 uid=one.namespace.uid,
             )
-            sentence = f"The namespace has left the environment {environment}: {one.difference}. The API server's audit log says who did it."
+            sentence = f"The ProtectedEnvironment {environment} no longer covers this namespace: {one.difference}. If you did not expect this, look up who did it in the API server's audit log."
             await self._notices.tell(
                 Notice("Namespace", target, "LeftEnvironment", sentence, warning=True)
             )

@@ -140,10 +140,10 @@ def lockdown_condition(default: ProtectedEnvironment) -> Condition:
             "LockedDown",
             holds=False,
             reason="NotLocked",
-            message="Agents' changes pass once they are approved.",
+            message="There is no lockdown: agents can make approved changes.",
         )
     message = (
-        f"{lockdown.what} No guarded change of an agent is let through, signed for or not, until people have looked into it and "
-        f"a second human has signed for spec.lockdownLifted: {lockdown.incident}."
+        f"{lockdown.what} All protected changes by agents are denied, even approved ones. "
+        f"Investigate, then end the lockdown by setting spec.lockdownLifted: {lockdown.incident}, which requires approval."
     )
     return Condition("LockedDown", holds=True, reason="Tampered", message=message)

@@ -195,8 +195,4 @@ def _of_environment(
 
 
 def _of_identity(before: AgentIdentity, after: AgentIdentity | None) -> tuple[str, ...]:
-    return (
-        ("an agent is no longer recognised",)
-        if after is None
-        else weakening.of_identity(before, after)
-    )
+    return ("an agent is unregistered",) if after is None else weakening.of_identity(before, after)

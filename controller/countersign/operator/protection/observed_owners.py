@@ -93,7 +93,7 @@ class DataOwners:
         if self._unclear:
             kinds = ", ".join(sorted(self._unclear))
             sentence = (
-                f"Countersign cannot read these kinds, so it does not know who owns such objects, and agents may delete the owners: {kinds}. "
+                f"Countersign cannot read these kinds, so it cannot find their owners, and agents may delete those owners without approval: {kinds}. "
                 f'Grant `get` on them by a ClusterRole with the label {GROUP}/aggregate-to-webhook: "true".'
             )
             return Condition("DataOwnersKnown", holds=False, reason="NotReadable", message=sentence)
@@ -101,7 +101,7 @@ class DataOwners:
             "DataOwnersKnown",
             holds=True,
             reason="Seen",
-            message="Agents need signatures to delete objects that own claims or namespaces.",
+            message="Agents need approval to delete objects that own PVCs or namespaces.",
         )
 
 

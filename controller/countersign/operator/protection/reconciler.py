@@ -135,14 +135,14 @@ def _identity_reports(
     """
     for identity in sorted(identities, key=lambda identity: identity.meta.name):
         if identity.meta.name in left_out:
-            sentence = "Too many agent names: use globs or groups. This agent's requests are not held back."
+            sentence = "Countersign does not check this agent's requests, because the AgentIdentities list too many names. Replace single names with globs or groups."
             condition = Condition("InForce", holds=False, reason="TooManyAgents", message=sentence)
         else:
             condition = Condition(
                 "InForce",
                 holds=True,
                 reason="Compiled",
-                message="The API server asks the webhook about this agent's guarded changes.",
+                message="The API server sends this agent's protected changes to the webhook.",
             )
         yield Report("agentidentities", identity.meta, (condition,))
 
@@ -165,20 +165,20 @@ def _can_sign(reviewer: Reviewer, now: datetime) -> Condition:
             "CanSign",
             holds=True,
             reason="HasKey",
-            message=f"Signs with {', '.join(key.name for key in good)}.",
+            message=f"Can approve with these keys: {', '.join(key.name for key in good)}.",
         )
     if reviewer.keys:
         return Condition(
             "CanSign",
             holds=False,
             reason="KeysExpired",
-            message="All keys have expired: register a new one.",
+            message="All of this reviewer's keys have expired. Register a new one.",
         )
     return Condition(
         "CanSign",
         holds=False,
         reason="NoKey",
-        message="No key is registered: this person can sponsor agents, but not sign.",
+        message="No key is registered: this person can sponsor agents, but cannot approve. To change that, register a key.",
     )
 
 
@@ -199,16 +199,16 @@ def _environment_reports(
 def _satisfiable(environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime) -> Condition:
     people = able_to_sign(environment, snapshot, now)
     required = environment.approvals.required
-    count = f"{required} {'signature is' if required == 1 else 'signatures are'} required, {len(people)} {'person' if len(people) == 1 else 'people'} could sign"
+    count = f"{required} {'approval is' if required == 1 else 'approvals are'} required, {len(people)} {'reviewer is' if len(people) == 1 else 'reviewers are'} eligible"
     if len(people) > required:
         return Condition("Satisfiable", holds=True, reason="EnoughReviewers", message=f"{count}.")
     default = snapshot.default
     if default is not None and default.registration is not Registration.CLOSED:
-        remedy = "register more Reviewers, or require fewer. Until then, people can register Reviewers without signatures."
+        remedy = "register more Reviewers, or require fewer approvals. Until then, Reviewers can be registered without approval."
     elif is_stuck(required, len(people), len(snapshot.reviewers)):
-        remedy = f"nobody can sign for a new Reviewer any more. An administrator has to break the glass ({MANUAL}breaking-glass.md)."
+        remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}breaking-glass.md)."
     else:
-        remedy = "register more Reviewers while somebody can sign for them, or require fewer."
+        remedy = "register more Reviewers while enough are left to approve that, or require fewer approvals."
     return Condition(
         "Satisfiable", holds=False, reason="TooFewReviewers", message=f"{count}: {remedy}"
     )
@@ -274,7 +274,7 @@ class Protection:
                 "InForce",
                 holds=False,
                 reason="NotWritten",
-                message=f"A guard could not be written: {error}",
+                message=f"The operator could not write one of its admission policies or webhook configurations: {error}",
             )
             for report in _environment_reports(
                 snapshot.environments.values(), snapshot, self._clock.now(), not_written

@@ -77,13 +77,13 @@ def _workloads(
         "validations": [
             refusal(
                 negated(every(_collection(), "variables.agent", "variables.held")),
-                "Agents may not delete whole collections (deletecollection) here: delete each object by its name, or ask for the namespace's deletion.",
+                "Agents may not delete whole collections (deletecollection) in a protected namespace. Delete only the objects that you need to, each by its name.",
             ),
             refusal(
                 negated(
                     every(some(_to_zero(), _no_minimum()), "variables.agent", "variables.held")
                 ),
-                f"Agents may not scale to zero here: keep at least one replica, or {_ASK}",
+                f"Agents may not scale this workload to zero in a protected namespace. Keep at least one replica, or {_ASK}",
             ),
         ],
     }

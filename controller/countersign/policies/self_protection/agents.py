@@ -80,7 +80,7 @@ def _by_kind(site: Site, shards: Sequence[Shard]) -> list[Guard]:
             ),
             refusal(
                 negated(every(ours, "variables.agent")),
-                f"Agents never create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK}",
+                f"Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK}",
             ),
             refusal(
                 negated(every(rights, _our_rights(), "variables.agent")),
@@ -138,7 +138,7 @@ def _inside(site: Site, shards: Sequence[Shard]) -> list[Guard]:
         "validations": [
             refusal(
                 "!variables.agent",
-                f"Agents write nothing in Countersign's own namespace, nor to it: {_ASK}",
+                f"Agents may not change Countersign's own namespace or anything in it: {_ASK}",
             )
         ],
     }

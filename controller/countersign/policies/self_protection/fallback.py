@@ -17,8 +17,8 @@ from countersign.policies.webhook_split import joined
 
 PREFIX: Final = "countersign-stand-in-"
 _REFUSED: Final = (
-    f"Countersign cannot decide about this. Its webhook configuration {CONFIGURATION} is missing or changed, and its operator cannot repair it. "
-    "This request changed nothing: tell a human."
+    f"Countersign cannot decide on this request. Its webhook configuration {CONFIGURATION} is missing or changed, and its operator cannot repair it. "
+    "This request changed nothing. Report this to your platform team."
 )
 
 

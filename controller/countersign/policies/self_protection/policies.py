@@ -98,7 +98,7 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
         "validations": [
             refusal(
                 some(negated(webhook), by_operator, collected),
-                f"The webhook configuration {CONFIGURATION} is kept by Countersign's operator. To remove Countersign, uninstall its Helm release.",
+                f"The webhook configuration {CONFIGURATION} is managed by Countersign's operator, and nobody else may change it. To remove Countersign, uninstall its Helm release.",
             ),
             refusal(
                 some(
@@ -107,40 +107,40 @@ def self_policies(site: Site, configuration: Guard) -> list[Guard]:
                     every(has_subresource("status"), by_server),
                     _same_definition(),
                 ),
-                "Countersign's CustomResourceDefinitions are kept by its operator, which brings newer ones by itself: leave them out of what you apply. "
-                "Deleting one would delete every signature: uninstall the Helm release first.",
+                "Countersign's CustomResourceDefinitions are managed and upgraded by its operator, so do not apply them yourself. "
+                "Deleting one would delete all its objects: uninstall the Helm release first.",
             ),
             refusal(
                 some(
                     negated(every(definition, operation("CREATE", "UPDATE"))),
                     'object.?spec.conversion.strategy.orValue("None") == "None"',
                 ),
-                "Countersign's CustomResourceDefinitions have no conversion webhook: whoever answers it would say what every signature says. "
-                "Leave spec.conversion out; where it is not yours, a mutating policy or webhook puts it there: remove that.",
+                "Countersign's CustomResourceDefinitions may not have a conversion webhook, which could forge Approvals. Remove spec.conversion. "
+                "If you did not set it, remove the mutating policy or webhook that does.",
             ),
             refusal(
                 some(negated(served), by_server, by_operator),
-                f"The API {GROUP} is served by its CustomResourceDefinitions: another server in its place could forge every signature.",
+                f"The API {GROUP} must be served by its CustomResourceDefinitions, because another server could forge Approvals. Do not change its APIService.",
             ),
             refusal(
                 some(
                     negated(every(served, operation("CREATE", "UPDATE"))),
                     "!has(object.spec) || !has(object.spec.service)",
                 ),
-                f"The API {GROUP} has no server of its own: leave spec.service out; where it is not yours, a mutating policy or webhook "
-                "puts it there: remove that.",
+                f"The API {GROUP} may not be redirected to another server. Remove spec.service. "
+                "If you did not set it, remove the mutating policy or webhook that does.",
             ),
             refusal(
                 some(negated(role), (~GAINS_OWNER).cel),
-                f"The ClusterRole {OWNER} gets no ownerReferences: every guard goes with it. Leave metadata.ownerReferences out.",
+                f"The ClusterRole {OWNER} may not have ownerReferences, because Countersign's admission policies and webhook configurations are deleted with it. Remove metadata.ownerReferences.",
             ),
             refusal(
                 some(negated(flows), by_operator, by_server, collected),
-                f"FlowSchemas and PriorityLevelConfigurations named {_PREFIX}… are kept by Countersign's operator. Choose another name.",
+                f"FlowSchemas and PriorityLevelConfigurations named {_PREFIX}… are managed by Countersign's operator. Choose another name.",
             ),
             refusal(
                 some(negated(home), collected, _goes_with_all(), negated(_is_installed(site))),
-                f"Countersign's guards would stay without its namespace, and Helm could no longer uninstall them. First: helm uninstall countersign --namespace {site.namespace}",
+                f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace {site.namespace}",
             ),
             refusal(
                 some(

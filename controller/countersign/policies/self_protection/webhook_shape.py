@@ -18,8 +18,8 @@ from countersign.kube.document import Json
 from countersign.policies.objects import CONFIGURATION, Guard, Site, client
 
 NOT_AS_WRITTEN: Final = (
-    f"The webhook configuration {CONFIGURATION} is not what Countersign's operator wrote. If this lasts for more than a few seconds, "
-    "a mutating policy or webhook changes it: remove that."
+    f"The webhook configuration {CONFIGURATION} differs from what Countersign's operator wrote. Retry in a few seconds. "
+    "If it persists, an administrator must remove the mutating policy or webhook that changes it."
 )
 _ROOM: Final = 95_000  # the API server allows 100,000 characters in an expression
 _PLAIN: Final = ("name", "failurePolicy", "matchPolicy", "sideEffects", "timeoutSeconds")

@@ -97,7 +97,7 @@ def test_an_undo_ends_the_signatures(story, operator, note):
     assert not story.sign(request, "carol").allowed
     again = story.delete()
     assert request_in(again) != request
-    assert "people undid it" in again.message
+    assert "the change was undone" in again.message
 
 
 @pytest.mark.parametrize("how", ["expired", "rejected"])

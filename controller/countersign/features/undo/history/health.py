@@ -65,12 +65,17 @@ class StoreHealth:
 
     def _condition(self, fault: str) -> Condition:
         if not self._enabled:
-            return Condition(HISTORY_WRITABLE, None, "Disabled", "The history is switched off.")
+            return Condition(
+                HISTORY_WRITABLE,
+                None,
+                "Disabled",
+                "The history is disabled (the chart's value history.enabled).",
+            )
         if fault:
             message = (
-                "The history cannot be written, so changes that are made now cannot be undone. "
-                f"A trial write to the namespace {self._store} failed: {fault}"
+                "The history cannot be written, so changes that are made now cannot be undone. Remove the cause, such as a quota or a policy. "
+                f"A test write to the namespace {self._store} failed: {fault}"
             )
             return Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message)
-        message = f"The namespace {self._store} accepts new entries of the history."
+        message = f"The namespace {self._store} accepts new history entries."
         return Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)

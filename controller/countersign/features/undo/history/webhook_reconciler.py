@@ -156,7 +156,8 @@ class Shown:
         if list(items(answer, "webhooks")) != entries:
             self._since = {}
             raise ApiError(
-                0, f"A mutating policy changes the webhook configuration {NAME}: remove that."
+                0,
+                f"A mutating policy changes the webhook configuration {NAME}. Remove that policy.",
             )
         self._written = wanted
 

@@ -93,7 +93,7 @@ class Release:
                 UNDONE,
                 holds=True,
                 reason=UNDONE,
-                message="People have undone it. Its signatures count no more.",
+                message="The change was undone, so its approvals are no longer valid.",
             )
             await self._statuses.report(Report("changerequests", request.meta, (ended,), {}))
         if record and record.undo and not record.undone:
