@@ -81,7 +81,7 @@ def test_22_previews_take_one_answer_and_one_signature(signed):
         f"Asked by {KIRO}, run by alice",
         "Can be brought back until 29 November: all 22",
     ]
-    assert desk.shown.count("the same request passes until") == 1
+    assert desk.shown.count("can now run the same command again, until") == 1
 
 
 @pytest.mark.parametrize("typed", ["", "n", "21", "preview-0"])

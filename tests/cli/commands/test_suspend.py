@@ -155,7 +155,7 @@ def test_only_what_admission_does_not_see_is_a_bypass(cluster, grant, status):
     cluster.grant("wide", *grant)
     assert cluster.run(suspend, "kiro") == status
     assert ("Granted by ClusterRoleBinding/wide" in cluster.shown) == bool(status)
-    assert ("Remedy: take away" in cluster.shown) == bool(status)
+    assert ("Remedy: remove" in cluster.shown) == bool(status)
 
 
 def test_other_authorizers_count_both_ways(cluster):

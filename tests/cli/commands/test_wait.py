@@ -71,7 +71,7 @@ def test_it_waits_then_sends_the_command_once_with_its_exit_status(agent):
     assert not agent.then
     assert (
         agent.told.getvalue()
-        == f"{PAYMENTS}: bob signed: the same request passes until 2026-11-22T13:01:00Z.\n"
+        == f"{PAYMENTS}: bob approved. The requester can now run the same command again, until 2026-11-22T13:01:00Z.\n"
     )
 
 
@@ -193,7 +193,7 @@ def test_progress_is_for_a_terminal_and_says_each_thing_once(agent):
     agent.then = [lambda: None, lambda: None, agent.decide]
     assert agent.wait(progress=True, command=False) == 0
     shown = agent.told.getvalue()
-    assert shown.count("Waiting for signatures (0 of 1 so far)") == 1
+    assert shown.count("Waiting for approval (0 of 1 so far)") == 1
     assert "Who can approve: bob or carol." in shown
     assert agent.times_sent == 0
 
