@@ -177,7 +177,7 @@ def test_the_use_of_an_account_is_said_in_words(group, resource, words):
     )
     assert title_of(document) == f"{words} shop/a on prod-eu-1"
     assert (read(document)["Allows"], read(document)["With"]) == change.lines
-    assert news.title.lower() == f"signature needed: {title_of(document).lower()}"
+    assert news.title.lower() == f"approval needed: {title_of(document).lower()}"
     assert news.text.startswith("The agent could do this. image: a\n")
 
 
