@@ -19,7 +19,7 @@ CAST, PICTURE = ROOT / "docs" / "demo.cast", ROOT / "docs" / "demo.svg"
 _HEIGHT = 32
 # Refused, signed, let through: the lines with which the picture's three commands end. Of the
 # refusal more follows.
-_MOMENTS = ("Error from server (Forbidden): ", "bob signed: ", 'namespace "payments" deleted')
+_MOMENTS = ("Error from server (Forbidden): ", "bob approved. ", 'namespace "payments" deleted')
 _SECONDS = 3
 _PROMPT = re.compile(r"\x00\n\x1b\[1m\w+\$")
 

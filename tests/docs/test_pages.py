@@ -151,7 +151,7 @@ def test_our_kinds_and_roles_exist() -> None:
         "features/notifications/known_addresses.py",
     )
     guards = [*(package / "policies").rglob("*.py"), *(package / file for file in secrets)]
-    guards.append(package / "api/suspension.py")
+    guards.append(package / "api/sentences.py")
     names |= set(
         re.findall(r'"(countersign-[a-z-]+)"', "".join(file.read_text() for file in guards))
     )
