@@ -31,8 +31,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'Who is an agent, and whose: requests of these subjects are held back by protected environments until a second human has
-          signed.'
+        description: Registers identities as an AI agent, and names the people who run it. The agent's destructive changes in a ProtectedEnvironment
+          then require a reviewer's approval.
         required:
         - spec
         properties:
@@ -50,7 +50,7 @@ spec:
             description: Which requesters are this agent, and which people run it.
             properties:
               sponsors:
-                description: 'The people who run the agent: names of Reviewers, or usernames. They never sign for what it does.'
+                description: 'The people who run the agent: names of Reviewers, or usernames. They cannot approve its change requests.'
                 items:
                   maxLength: 1024
                   minLength: 1
@@ -60,11 +60,11 @@ spec:
                 x-kubernetes-list-type: set
               sponsorFrom:
                 type: string
-                description: 'Username: the agent uses its human''s own name, and that human is the sponsor.'
+                description: Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor.
                 enum:
                 - Username
               subjects:
-                description: 'Who the agent is to the API server: any of these.'
+                description: The agent's identities. A request that matches any of them comes from this agent.
                 items:
                   description: One way to recognise a requester, in the shape of RBAC subjects. All of its fields must match.
                   properties:
@@ -74,10 +74,10 @@ spec:
                       - User
                       - Group
                       type: string
-                      description: What `name` is the name of.
+                      description: The kind of subject, as in a RoleBinding.
                     name:
-                      description: 'ServiceAccount: its name, or * for every account of the namespace. User: an anchored glob with * and ?, for
-                        an agent in upper or lower case. Group: its exact name.'
+                      description: 'ServiceAccount: its name, or * for all ServiceAccounts of the namespace. User: the username, in which * and
+                        ? are wildcards; for an agent, case is ignored. Group: its exact name.'
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -88,9 +88,9 @@ spec:
                       description: The ServiceAccount's namespace; only for ServiceAccounts.
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     groups:
-                      description: Groups that the requester must hold as well, all of them.
+                      description: The subject matches only a requester who is also in all of these groups.
                       items:
                         maxLength: 256
                         minLength: 1
@@ -108,7 +108,7 @@ spec:
                         minItems: 1
                         type: array
                         x-kubernetes-list-type: atomic
-                      description: 'Extra values of the requester: for each key one of these globs must match.'
+                      description: The subject matches only if, for each key, a value in the requester's userInfo.extra matches one of these globs.
                       maxProperties: 16
                       type: object
                   required:
@@ -116,9 +116,9 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: a ServiceAccount needs its namespace, and nothing else has one
+                  - message: set namespace for a ServiceAccount, and omit it for a User or Group
                     rule: (self.kind == 'ServiceAccount') == has(self.__namespace__)
-                  - message: a ServiceAccount is named in full, or by * alone for every account of its namespace
+                  - message: write the ServiceAccount's exact name, or * alone for all ServiceAccounts of its namespace
                     rule: self.kind != 'ServiceAccount' || self.name == '*' || (size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))
                 maxItems: 256
                 minItems: 1
@@ -129,7 +129,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - rule: (has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)
-              message: 'an agent has a sponsor: name one in sponsors, or set sponsorFrom: Username'
+              message: 'an agent needs a sponsor, the person who runs it: name one in sponsors, or set sponsorFrom: Username'
           status:
             description: What the operator has seen of this agent. `kubectl countersign doctor` explains it.
             properties:
@@ -144,7 +144,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -153,7 +153,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -164,12 +164,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -187,9 +187,10 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               bypasses:
-                description: 'The open bypasses, the gravest first: who grants them, and the remedy.'
+                description: One sentence for each way in which the agent's permissions bypass Countersign, the most severe first. Programs should
+                  read bypassDetails.
                 items:
                   maxLength: 1024
                   minLength: 1
@@ -243,20 +244,20 @@ spec:
                 description: 'Set while the agent is suspended: the API server denies its writes.'
                 properties:
                   id:
-                    description: Random. The agent is resumed once the annotation suspension.kube-countersign.dev/resumed has this value.
+                    description: A random ID. The agent is resumed once the annotation suspension.kube-countersign.dev/resumed has this value.
                     maxLength: 32
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                      message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                      message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                   by:
                     description: Who suspended the agent. The API server checks the name.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   since:
-                    description: When, by that person's clock.
+                    description: When the agent was suspended, by the clock of the person who did it.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -265,7 +266,7 @@ spec:
                     - message: there is no such day or hour
                       rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                   reason:
-                    description: Why. The agent reads it in each denial.
+                    description: Why the agent was suspended. The agent sees this in each denial.
                     maxLength: 256
                     type: string
                 required:
@@ -305,7 +306,7 @@ spec:
     - name: Why
       type: string
       jsonPath: .status.conditions[?(@.type=="Held")].reason
-      description: The gravest bypass that is open.
+      description: The most severe bypass that the agent's permissions allow.
     - name: Suspended
       type: string
       jsonPath: .status.conditions[?(@.type=="Suspended")].status
@@ -318,7 +319,7 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
   conversion:
     strategy: None
 ---
@@ -353,8 +354,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or on
-          the page.
+        description: One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or in
+          the web UI.
         required:
         - spec
         properties:
@@ -378,30 +379,31 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-                  message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only between
-                    them, and no blanks'
+                  message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.'' only between
+                    them, and no spaces'
               reviewer:
-                description: The name of the Reviewer who signed.
+                description: The name of the Reviewer who approves, rejects or confirms.
                 maxLength: 253
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
                 - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-                  message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only between
-                    them, and no blanks'
+                  message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.'' only between
+                    them, and no spaces'
               decision:
                 enum:
                 - Approve
                 - Reject
                 - Confirm
                 type: string
-                description: 'Approve or Reject. One rejection ends the request. Confirm: of your own request, by a touch.'
+                description: Approve or Reject; one rejection ends the change request. Confirm approves your own request with a confirming key,
+                  if the environment sets peopleConfirm.
               comment:
-                description: Why. After a rejection the requester reads it in the status of the ChangeRequest.
+                description: The reviewer's reason. After a rejection, the requester sees it in the status of the ChangeRequest.
                 maxLength: 1000
                 type: string
               signature:
-                description: What ssh-keygen -Y sign wrote over the change request's statement, with the signature namespace approve@kube-countersign.dev,
+                description: The output of ssh-keygen -Y sign for the ChangeRequest's spec.statement, with the signature namespace approve@kube-countersign.dev,
                   reject@kube-countersign.dev or confirm@kube-countersign.dev.
                 maxLength: 16384
                 minLength: 1
@@ -428,7 +430,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - rule: self == oldSelf
-              message: 'a signature stands on this: it cannot be changed, create another one'
+              message: this is immutable, because a signature covers it; create a new object instead
           status:
             description: What the operator has seen of this signature.
             properties:
@@ -443,7 +445,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -452,7 +454,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -463,12 +465,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -486,7 +488,7 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
             type: object
     subresources:
       status: {}
@@ -502,7 +504,7 @@ spec:
     - name: Change-Request
       type: string
       jsonPath: .spec.changeRequest
-      description: What was signed.
+      description: The ChangeRequest that this verdict is for.
     - name: Comment
       type: string
       jsonPath: .spec.comment
@@ -511,7 +513,7 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
     selectableFields:
     - jsonPath: .spec.changeRequest
     - jsonPath: .spec.reviewer
@@ -549,7 +551,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A change that Countersign refused, and for which people can sign. Only the webhook creates it, when it refuses.
+        description: A change that requires approval. Countersign's webhook creates the ChangeRequest when it denies the change. Once reviewers
+          have approved it, the requester retries.
         required:
         - spec
         properties:
@@ -570,7 +573,7 @@ spec:
                 description: The cluster that this is about.
                 properties:
                   name:
-                    description: What people call the cluster.
+                    description: The cluster's display name (the chart's value clusterName).
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -584,7 +587,7 @@ spec:
                 - uid
                 type: object
               operation:
-                description: What was asked for.
+                description: The requested operation.
                 enum:
                 - CREATE
                 - UPDATE
@@ -611,7 +614,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; left out for a cluster-scoped object.
+                    description: Its namespace; omitted for a cluster-scoped object.
                     maxLength: 63
                     type: string
                   name:
@@ -620,7 +623,7 @@ spec:
                     minLength: 1
                     type: string
                   uid:
-                    description: 'Its UID: an object created later under the same name is another one. Left out for a CREATE.'
+                    description: 'Its UID: an object created later under the same name is not covered. Omitted for a CREATE.'
                     maxLength: 128
                     type: string
                 required:
@@ -647,7 +650,7 @@ spec:
                     - rule: self.matches("^(sha256:[0-9a-f]{64})?$")
                       message: 'write sha256: and 64 hex digits'
                   lines:
-                    description: 'The same for people: one change a line.'
+                    description: The change in human-readable form, one difference per line.
                     items:
                       maxLength: 512
                       type: string
@@ -663,12 +666,12 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                    description: PersistentVolumeClaims and their data.
+                    description: The number of PersistentVolumeClaims that would be deleted.
                   loadBalancers:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                    description: LoadBalancer Services and their addresses.
+                    description: The number of LoadBalancer Services that would lose their address.
                 type: object
                 default: {}
               requester:
@@ -680,7 +683,7 @@ spec:
                     minLength: 1
                     type: string
                   key:
-                    description: What tells this requester from others.
+                    description: Identifies the requester. An approval is valid only for a requester with this key.
                     maxLength: 16384
                     minLength: 1
                     type: string
@@ -694,7 +697,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   sponsors:
-                    description: The people who run these agents; their signatures do not count.
+                    description: The people who run these agents; they cannot approve this request.
                     items:
                       maxLength: 1024
                       minLength: 1
@@ -707,7 +710,7 @@ spec:
                 - key
                 type: object
               environments:
-                description: The environments that hold the change back.
+                description: The ProtectedEnvironments that require approval for this change.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -716,17 +719,17 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               required:
-                description: How many people must sign.
+                description: How many reviewers must approve.
                 maximum: 21
                 minimum: 1
                 type: integer
               round:
-                description: Counts how often the same change was asked for.
+                description: 1 for the first request for this change, 2 for the next, and so on.
                 maximum: 2147483647
                 minimum: 1
                 type: integer
               expiresAt:
-                description: Signatures count until then.
+                description: When the request expires, unless it has been approved.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -751,7 +754,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - rule: self == oldSelf
-              message: 'a signature stands on this: it cannot be changed, create another one'
+              message: this is immutable, because a signature covers it; create a new object instead
           status:
             description: What the operator has seen of this request. Nobody else writes it. It can end a round, and never allows anything.
             properties:
@@ -766,7 +769,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -775,7 +778,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -786,12 +789,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -809,7 +812,7 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               impact:
                 additionalProperties:
                   maximum: 2147483647
@@ -819,7 +822,7 @@ spec:
                 maxProperties: 64
                 type: object
               losses:
-                description: The claims and load balancers that would be deleted, as they were when the request was new. Signatures cover spec.losses.
+                description: One line for each PVC, volume and load balancer that would be deleted. Programs should read lossDetails.
                 items:
                   maxLength: 1024
                   type: string
@@ -827,7 +830,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               kept:
-                description: How long data is kept after the deletion, so that people can undo it; and what is lost for good.
+                description: What can be restored after the deletion, and what is permanently lost, as a sentence. Programs should read retention.
                 maxLength: 2048
                 type: string
               review:
@@ -845,10 +848,10 @@ spec:
                     description: When the operator read it.
                   protectedFromPeople:
                     default: false
-                    description: Whether one of the request's environments holds people back, too.
+                    description: Whether one of the request's environments also requires approval for people's changes.
                     type: boolean
                   use:
-                    description: The gravest way in which the target of a deletion is in use.
+                    description: The most significant way in which the target of a deletion is in use.
                     enum:
                     - Mounted
                     - Serving
@@ -858,7 +861,7 @@ spec:
                     type: string
                     default: Unknown
                   inUse:
-                    description: 'The same in words: pods, Services, hosts, mounts.'
+                    description: 'What uses the target: pods, Services, hosts, mounts.'
                     maxLength: 1024
                     type: string
                   madeAt:
@@ -871,7 +874,7 @@ spec:
                       rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     description: When the target was created.
                   madeBy:
-                    description: Who created it, if the API server has noted that.
+                    description: Who created it, if that was recorded.
                     maxLength: 1024
                     type: string
                   secrets:
@@ -885,7 +888,7 @@ spec:
                     x-kubernetes-list-type: atomic
                 type: object
               approvals:
-                description: The signatures that count now.
+                description: The approvals that currently count.
                 items:
                   description: One person's signature that counts.
                   properties:
@@ -916,11 +919,11 @@ spec:
                 - reviewer
                 x-kubernetes-list-type: map
               signed:
-                description: How many of the required people have signed, and who.
+                description: How many of the required reviewers have approved, and who.
                 maxLength: 1024
                 type: string
               eligibleReviewers:
-                description: The Reviewers whose signature would count.
+                description: The Reviewers who may approve this request.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -929,7 +932,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               confirmer:
-                description: The Reviewer who asked for this change, and who can let it through alone, by a touch.
+                description: The Reviewer who requested this change, if they may confirm it themselves with a confirming key.
                 maxLength: 253
                 type: string
               message:
@@ -1064,11 +1067,11 @@ spec:
     - name: Signed
       type: string
       jsonPath: .status.signed
-      description: How many of the required people have signed, and who.
+      description: How many of the required reviewers have approved, and who.
     - name: Operation
       type: string
       jsonPath: .spec.operation
-      description: What was asked for.
+      description: The requested operation.
       priority: 1
     - name: Resource
       type: string
@@ -1093,15 +1096,15 @@ spec:
     - name: Sponsors
       type: string
       jsonPath: .spec.requester.sponsors
-      description: Who runs the agent, and cannot sign.
+      description: Who runs the agent, and so cannot approve.
     - name: Expires
       type: string
       jsonPath: .spec.expiresAt
-      description: Until when signatures count.
+      description: When the request expires.
     - name: Round
       type: integer
       jsonPath: .spec.round
-      description: How often the same was asked for.
+      description: How often this change has been requested.
       priority: 1
     - name: Message
       type: string
@@ -1111,7 +1114,7 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
     selectableFields:
     - jsonPath: .status.outcome
     - jsonPath: .spec.target.name
@@ -1150,8 +1153,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A set of namespaces that nobody deletes until enough people have signed. If several environments cover a namespace, all must
-          be satisfied.
+        description: A set of namespaces in which destructive changes require approval. By default this applies only to registered agents, and
+          people delete freely; see spec.protectFrom. If several environments cover a namespace, the requirements of all apply.
         required:
         - spec
         properties:
@@ -1169,10 +1172,10 @@ spec:
             description: What is protected, from whom, by how many signatures.
             properties:
               namespaces:
-                description: 'The namespaces of the environment; left out: every namespace.'
+                description: 'The namespaces of the environment. Default: all namespaces.'
                 properties:
                   selector:
-                    description: 'By their labels; left out: every namespace.'
+                    description: 'Selects namespaces by label. Default: all namespaces.'
                     properties:
                       matchLabels:
                         additionalProperties:
@@ -1237,7 +1240,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     maxItems: 256
                     type: array
                     x-kubernetes-list-type: set
@@ -1249,10 +1252,10 @@ spec:
                 - People
                 - Everyone
                 type: string
-                description: 'Agents: only agents are held back. People: humans too. Everyone: ServiceAccounts too, but never the cluster''s own
-                  controllers.'
+                description: 'Whose changes require approval. Agents: only registered agents. People: also humans. Everyone: also ServiceAccounts,
+                  but never the cluster''s own controllers.'
               except:
-                description: Requesters that are let through; never agents.
+                description: Identities that need no approval. Agents cannot be exempted.
                 items:
                   description: One way to recognise a requester, in the shape of RBAC subjects. All of its fields must match.
                   properties:
@@ -1262,10 +1265,10 @@ spec:
                       - User
                       - Group
                       type: string
-                      description: What `name` is the name of.
+                      description: The kind of subject, as in a RoleBinding.
                     name:
-                      description: 'ServiceAccount: its name, or * for every account of the namespace. User: an anchored glob with * and ?, for
-                        an agent in upper or lower case. Group: its exact name.'
+                      description: 'ServiceAccount: its name, or * for all ServiceAccounts of the namespace. User: the username, in which * and
+                        ? are wildcards; for an agent, case is ignored. Group: its exact name.'
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -1276,9 +1279,9 @@ spec:
                       description: The ServiceAccount's namespace; only for ServiceAccounts.
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     groups:
-                      description: Groups that the requester must hold as well, all of them.
+                      description: The subject matches only a requester who is also in all of these groups.
                       items:
                         maxLength: 256
                         minLength: 1
@@ -1296,7 +1299,7 @@ spec:
                         minItems: 1
                         type: array
                         x-kubernetes-list-type: atomic
-                      description: 'Extra values of the requester: for each key one of these globs must match.'
+                      description: The subject matches only if, for each key, a value in the requester's userInfo.extra matches one of these globs.
                       maxProperties: 16
                       type: object
                   required:
@@ -1304,9 +1307,9 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: a ServiceAccount needs its namespace, and nothing else has one
+                  - message: set namespace for a ServiceAccount, and omit it for a User or Group
                     rule: (self.kind == 'ServiceAccount') == has(self.__namespace__)
-                  - message: a ServiceAccount is named in full, or by * alone for every account of its namespace
+                  - message: write the ServiceAccount's exact name, or * alone for all ServiceAccounts of its namespace
                     rule: self.kind != 'ServiceAccount' || self.name == '*' || (size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))
                 maxItems: 64
                 type: array
@@ -1319,11 +1322,11 @@ spec:
                   message: write a duration such as 30m, 24h or 7d
                 - message: must be longer than zero
                   rule: self.matches('[1-9]')
-                description: 'How long people and agents may delete what they created themselves, if nobody else''s work goes with it; omitted:
-                  never.'
+                description: 'For how long people and agents may delete what they created without approval, unless that also deletes somebody
+                  else''s objects. Default: never.'
               protect:
-                description: 'Everything (or left out): also what runs in the namespaces (Deployments, StatefulSets, DaemonSets, CronJobs) and
-                  what makes it reachable (Services, Ingresses, Gateways and their routes). Data: only namespaces, and what holds or owns data.'
+                description: 'Which deletions require approval. Data: namespaces, and objects that hold or own data. Everything (the default):
+                  also Deployments, StatefulSets, DaemonSets, CronJobs, Services, Ingresses, Gateways and their routes.'
                 enum:
                 - Everything
                 - Data
@@ -1334,25 +1337,26 @@ spec:
                 - Enforce
                 type: string
                 default: Enforce
-                description: Audit allows everything and records what it would refuse. Going back from Enforce is a guarded change.
+                description: Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect
+                  data and Countersign itself deny in both modes. Changing Enforce to Audit requires approval.
               approvals:
-                description: Who must sign, and how long that holds.
+                description: Who must approve, and for how long an approval is valid.
                 properties:
                   required:
                     default: 1
-                    description: How many people must sign.
+                    description: How many reviewers must approve.
                     maximum: 20
                     minimum: 1
                     type: integer
                   teams:
-                    description: 'Only members of one of these teams count; left out: every Reviewer.'
+                    description: 'Only members of these teams may approve. Default: all Reviewers.'
                     items:
                       maxLength: 63
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                        message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                        message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: set
@@ -1362,7 +1366,7 @@ spec:
                     type: boolean
                   useWithin:
                     default: 1h
-                    description: How long an approved change can be made, counted from the last required signature.
+                    description: How long an approved change can be made, counted from the last required approval.
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
@@ -1374,30 +1378,30 @@ spec:
                 default: {}
               peopleConfirm:
                 type: boolean
-                description: Whether people let their own changes through by touching a key, in place of other people's signatures. Agents need
-                  signatures as before.
+                description: Whether people may confirm their own changes by touching a confirming key, instead of asking a reviewer. Agents still
+                  need approval.
               registration:
                 enum:
                 - Open
                 - Closed
                 type: string
-                description: 'Only in the environment ''default''. Open (or left out): Reviewers may be registered freely. Closed, for good: registering
-                  one is a guarded change. The operator closes it.'
+                description: 'Only in the environment ''default''. Open (the default): Reviewers can be registered without approval. Closed: that
+                  requires approval. The operator closes registration, and it cannot be reopened.'
               lockdownLifted:
                 maxLength: 32
                 minLength: 1
                 type: string
-                description: 'Only in the environment ''default''. The incident (status.lockdown.incident) that people have looked into: its lockdown
-                  ends. A guarded change for everybody: a second human signs for it.'
+                description: Only in the environment 'default'. Set it to status.lockdown.incident to end that lockdown. This always requires
+                  approval.
                 x-kubernetes-validations:
                 - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                  message: write small letters and digits, with '-' only between them, and no blanks
+                  message: write lowercase letters and digits, with '-' only between them, and no spaces
               glass:
-                description: 'Only in the environment ''default'', set by a human: for one hour people (never agents) need no signatures. It has
-                  to be announced ahead, and everybody is told. To end it, remove this field.'
+                description: 'Only in the environment ''default'', set by a human. Break-glass: for one hour, people (never agents) need no approval.
+                  It must be announced ahead, and Countersign reports it. To end it, remove this field.'
                 properties:
                   from:
-                    description: When it begins. It ends after one hour.
+                    description: When break-glass begins. It ends after one hour.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -1411,7 +1415,7 @@ spec:
                     minLength: 1
                     type: string
                   why:
-                    description: Why, for everybody to read.
+                    description: Why you need break-glass. Everybody can read this.
                     maxLength: 500
                     minLength: 10
                     type: string
@@ -1423,13 +1427,13 @@ spec:
               keepDeleted:
                 maxLength: 24
                 type: string
-                description: 'How long volumes and copies of what people sign away are kept, so that `kubectl countersign undo` can bring them
-                  back. Left out: 7d. 0s keeps nothing.'
+                description: 'For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: 7d.
+                  0s retains nothing.'
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d
               resources:
-                description: 'Further kinds whose deletion is held back: in the environment''s namespaces, or everywhere when cluster-scoped.'
+                description: 'Additional kinds whose deletion requires approval: in the environment''s namespaces, or everywhere when cluster-scoped.'
                 items:
                   description: A kind of resource, by API group and plural name.
                   properties:
@@ -1447,7 +1451,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z]([-a-z0-9]*[a-z0-9])?$")
-                        message: write the plural name in small letters, such as configmaps
+                        message: write the plural name in lowercase letters, such as configmaps
                   required:
                   - group
                   - resource
@@ -1459,8 +1463,8 @@ spec:
                 - resource
                 x-kubernetes-list-type: map
               cloudAccounts:
-                description: 'ServiceAccounts that a cloud trusts. Their tokens, workloads, pods and annotations need signatures: for agents,
-                  and for people whom this environment holds back.'
+                description: ServiceAccounts with access to a cloud account. Getting their tokens, running or entering their pods, and changing
+                  their annotations require approval, for agents and for the people that protectFrom covers.
                 items:
                   description: A ServiceAccount whose tokens a cloud accepts.
                   properties:
@@ -1471,7 +1475,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     name:
                       description: The name of the ServiceAccount.
                       maxLength: 253
@@ -1479,11 +1483,11 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-                        message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only
-                          between them, and no blanks'
+                        message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.''
+                          only between them, and no spaces'
                     role:
-                      description: 'Who it is there: the ARN of an AWS role, the address of a Google service account, or TENANT-ID/CLIENT-ID for
-                        Azure.'
+                      description: 'The cloud identity that the ServiceAccount can assume: the ARN of an AWS role, the address of a Google service
+                        account, or TENANT-ID/CLIENT-ID for Azure.'
                       maxLength: 256
                       type: string
                       x-kubernetes-validations:
@@ -1511,10 +1515,10 @@ spec:
                         message: write a duration such as 30m, 24h or 7d
                       - message: must be longer than zero
                         rule: self.matches('[1-9]')
-                      description: 'How long signatures buy new tokens. Left out: 1h.'
+                      description: 'For how long after approval the requester can get new tokens. Default: 1h.'
                     unsigned:
                       type: boolean
-                      description: Nobody has to sign. Only for a role that can delete nothing.
+                      description: If true, no approval is required. Set it only for a role that can delete nothing.
                   required:
                   - namespace
                   - name
@@ -1533,7 +1537,7 @@ spec:
                 - Report
                 - Widen
                 type: string
-                description: Has no effect. Set protectFrom to also hold back the people and accounts that an agent could impersonate.
+                description: Has no effect. Set protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate.
             required:
             - protectFrom
             type: object
@@ -1552,7 +1556,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -1561,7 +1565,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -1572,12 +1576,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -1595,18 +1599,18 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               lockdown:
-                description: 'Only in the environment ''default'': the last one, lifted or not.'
+                description: Only in the environment 'default'. The most recent lockdown, even if it has ended.
                 properties:
                   incident:
-                    description: To end the lockdown, people write this into spec.lockdownLifted after they have investigated.
+                    description: The incident's ID. To end the lockdown after you have investigated, copy it into spec.lockdownLifted.
                     maxLength: 32
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                      message: write small letters and digits, with '-' only between them, and no blanks
+                      message: write lowercase letters and digits, with '-' only between them, and no spaces
                   since:
                     description: When the tampering was noticed.
                     maxLength: 64
@@ -1617,11 +1621,11 @@ spec:
                     - message: there is no such day or hour
                       rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                   guard:
-                    description: Which guard.
+                    description: The admission policy or webhook configuration that was tampered with.
                     maxLength: 300
                     type: string
                   what:
-                    description: What happened to the guard.
+                    description: What was done to it.
                     maxLength: 1000
                     type: string
                 required:
@@ -1631,8 +1635,8 @@ spec:
                 - what
                 type: object
               strongerAccounts:
-                description: 'Only in the environment ''default'': ServiceAccounts that are no agents and may do what agents may not, the gravest
-                  first. Agents are kept from using them.'
+                description: Only in the environment 'default'. Privileged ServiceAccounts, which have permissions that agents may not have, the
+                  most privileged first. Agents may not use them without approval.
                 items:
                   maxLength: 1000
                   type: string
@@ -1642,14 +1646,14 @@ spec:
             type: object
         x-kubernetes-validations:
         - rule: '!has(self.spec.registration) || self.metadata.name == ''default'''
-          message: registration is a setting of the environment 'default' alone; leave it out here
+          message: only the environment 'default' may set registration; remove the field
           fieldPath: .spec.registration
         - rule: self.metadata.name == 'default' || !(has(self.spec.lockdownLifted) || has(self.spec.glass))
-          message: lockdownLifted and glass are settings of the environment 'default' alone; leave them out here
+          message: only the environment 'default' may set lockdownLifted and glass; remove these fields
           fieldPath: .spec
         - rule: '!has(oldSelf.spec.registration) || oldSelf.spec.registration != ''Closed'' || (has(self.spec.registration) && self.spec.registration
             == ''Closed'')'
-          message: 'registration is closed for good; leave registration: Closed in place (chart value default.registration=Closed)'
+          message: 'registration cannot be reopened; keep registration: Closed (chart value default.registration=Closed)'
           fieldPath: .spec.registration
     subresources:
       status: {}
@@ -1657,27 +1661,27 @@ spec:
     - name: Protect-From
       type: string
       jsonPath: .spec.protectFrom
-      description: Who is held back.
+      description: Whose changes require approval.
     - name: Mode
       type: string
       jsonPath: .spec.mode
-      description: Whether requests are refused, or only recorded.
+      description: Whether protected changes are denied, or only recorded.
     - name: Required
       type: integer
       jsonPath: .spec.approvals.required
-      description: How many people must sign.
+      description: How many reviewers must approve.
     - name: Teams
       type: string
       jsonPath: .spec.approvals.teams
-      description: Whose signatures count.
+      description: The teams that may approve.
     - name: In-Force
       type: string
       jsonPath: .status.conditions[?(@.type=="InForce")].status
-      description: Whether the API server asks the webhook, and gets answers.
+      description: Whether the API server calls the webhook, and gets answers.
     - name: Use-Within
       type: string
       jsonPath: .spec.approvals.useWithin
-      description: How long signatures may be used.
+      description: For how long an approval is valid.
       priority: 1
     - name: Own-Work
       type: string
@@ -1687,16 +1691,16 @@ spec:
     - name: Registration
       type: string
       jsonPath: .spec.registration
-      description: Whether Reviewers may still register freely.
+      description: Whether Reviewers can still be registered without approval.
       priority: 1
     - name: Satisfiable
       type: string
       jsonPath: .status.conditions[?(@.type=="Satisfiable")].status
-      description: Whether enough people are registered who could sign.
+      description: Whether enough eligible reviewers are registered.
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
   conversion:
     strategy: None
 ---
@@ -1731,7 +1735,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'One person who may sign change requests: the second human. A quorum counts the person once, with all usernames and keys.'
+        description: A person who may approve change requests. A quorum counts the person once, however many usernames and keys they have.
         required:
         - spec
         properties:
@@ -1759,30 +1763,31 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               teams:
-                description: The teams this person signs for, as named in environments.
+                description: This person's teams, as named in a ProtectedEnvironment's spec.approvals.teams.
                 items:
                   maxLength: 63
                   minLength: 1
                   type: string
                   x-kubernetes-validations:
                   - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                    message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                    message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                 maxItems: 64
                 type: array
                 x-kubernetes-list-type: set
               keys:
-                description: Keys whose signatures count. A sponsor who never signs needs none. Taking a key out revokes it at once.
+                description: The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes
+                  it at once.
                 items:
                   description: A public key that this person signs with.
                   properties:
                     name:
-                      description: What people call the key; shown beside each signature.
+                      description: A name for the key, shown beside each approval.
                       maxLength: 63
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                        message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                        message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                     publicKey:
                       description: 'One line of OpenSSH''s public key format, as in id_ed25519.pub: ed25519, ecdsa, rsa (3072 bits or more), or
                         sk-.'
@@ -1812,25 +1817,25 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   optionalOldSelf: true
                   rule: oldSelf.hasValue() || size(self) <= 16
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   rule: self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= 16
               confirmingKeys:
-                description: Keys that this person touches to let their own changes through, where an environment says peopleConfirm. They sign
-                  for nobody else. A second person always signs for a new one.
+                description: Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm.
+                  They cannot approve other requests. Adding one always requires approval.
                 items:
                   description: A public key that this person signs with.
                   properties:
                     name:
-                      description: What people call the key; shown beside each signature.
+                      description: A name for the key, shown beside each approval.
                       maxLength: 63
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                        message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                        message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                     publicKey:
                       description: 'One line of OpenSSH''s public key format, as in id_ed25519.pub: ed25519, ecdsa, rsa (3072 bits or more), or
                         sk-.'
@@ -1860,10 +1865,10 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   optionalOldSelf: true
                   rule: oldSelf.hasValue() || size(self) <= 16
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   rule: self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= 16
             required:
             - usernames
@@ -1882,7 +1887,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -1891,7 +1896,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -1902,12 +1907,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -1925,7 +1930,7 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               lastSigned:
                 maxLength: 64
                 type: string
@@ -1942,11 +1947,11 @@ spec:
     - name: Usernames
       type: string
       jsonPath: .spec.usernames
-      description: Who this person is to the API server.
+      description: This person's Kubernetes usernames.
     - name: Teams
       type: string
       jsonPath: .spec.teams
-      description: The teams this person signs for.
+      description: This person's teams.
     - name: Key
       type: string
       jsonPath: .spec.keys[0].name
@@ -1954,16 +1959,16 @@ spec:
     - name: Key-Expires
       type: string
       jsonPath: .spec.keys[0].notAfter
-      description: Until when the first key counts.
+      description: When the first key expires.
       priority: 1
     - name: Last-Signed
       type: date
       jsonPath: .status.lastSigned
-      description: When this person last signed something.
+      description: When this person last gave a verdict.
       priority: 1
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
   conversion:
     strategy: None

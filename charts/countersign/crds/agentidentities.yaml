@@ -29,8 +29,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'Who is an agent, and whose: requests of these subjects are held back by protected environments until a second human has
-          signed.'
+        description: Registers identities as an AI agent, and names the people who run it. The agent's destructive changes in a ProtectedEnvironment
+          then require a reviewer's approval.
         required:
         - spec
         properties:
@@ -48,7 +48,7 @@ spec:
             description: Which requesters are this agent, and which people run it.
             properties:
               sponsors:
-                description: 'The people who run the agent: names of Reviewers, or usernames. They never sign for what it does.'
+                description: 'The people who run the agent: names of Reviewers, or usernames. They cannot approve its change requests.'
                 items:
                   maxLength: 1024
                   minLength: 1
@@ -58,11 +58,11 @@ spec:
                 x-kubernetes-list-type: set
               sponsorFrom:
                 type: string
-                description: 'Username: the agent uses its human''s own name, and that human is the sponsor.'
+                description: Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor.
                 enum:
                 - Username
               subjects:
-                description: 'Who the agent is to the API server: any of these.'
+                description: The agent's identities. A request that matches any of them comes from this agent.
                 items:
                   description: One way to recognise a requester, in the shape of RBAC subjects. All of its fields must match.
                   properties:
@@ -72,10 +72,10 @@ spec:
                       - User
                       - Group
                       type: string
-                      description: What `name` is the name of.
+                      description: The kind of subject, as in a RoleBinding.
                     name:
-                      description: 'ServiceAccount: its name, or * for every account of the namespace. User: an anchored glob with * and ?, for
-                        an agent in upper or lower case. Group: its exact name.'
+                      description: 'ServiceAccount: its name, or * for all ServiceAccounts of the namespace. User: the username, in which * and
+                        ? are wildcards; for an agent, case is ignored. Group: its exact name.'
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -86,9 +86,9 @@ spec:
                       description: The ServiceAccount's namespace; only for ServiceAccounts.
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     groups:
-                      description: Groups that the requester must hold as well, all of them.
+                      description: The subject matches only a requester who is also in all of these groups.
                       items:
                         maxLength: 256
                         minLength: 1
@@ -106,7 +106,7 @@ spec:
                         minItems: 1
                         type: array
                         x-kubernetes-list-type: atomic
-                      description: 'Extra values of the requester: for each key one of these globs must match.'
+                      description: The subject matches only if, for each key, a value in the requester's userInfo.extra matches one of these globs.
                       maxProperties: 16
                       type: object
                   required:
@@ -114,9 +114,9 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: a ServiceAccount needs its namespace, and nothing else has one
+                  - message: set namespace for a ServiceAccount, and omit it for a User or Group
                     rule: (self.kind == 'ServiceAccount') == has(self.__namespace__)
-                  - message: a ServiceAccount is named in full, or by * alone for every account of its namespace
+                  - message: write the ServiceAccount's exact name, or * alone for all ServiceAccounts of its namespace
                     rule: self.kind != 'ServiceAccount' || self.name == '*' || (size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))
                 maxItems: 256
                 minItems: 1
@@ -127,7 +127,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - rule: (has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)
-              message: 'an agent has a sponsor: name one in sponsors, or set sponsorFrom: Username'
+              message: 'an agent needs a sponsor, the person who runs it: name one in sponsors, or set sponsorFrom: Username'
           status:
             description: What the operator has seen of this agent. `kubectl countersign doctor` explains it.
             properties:
@@ -142,7 +142,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -151,7 +151,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -162,12 +162,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -185,9 +185,10 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               bypasses:
-                description: 'The open bypasses, the gravest first: who grants them, and the remedy.'
+                description: One sentence for each way in which the agent's permissions bypass Countersign, the most severe first. Programs should
+                  read bypassDetails.
                 items:
                   maxLength: 1024
                   minLength: 1
@@ -241,20 +242,20 @@ spec:
                 description: 'Set while the agent is suspended: the API server denies its writes.'
                 properties:
                   id:
-                    description: Random. The agent is resumed once the annotation suspension.kube-countersign.dev/resumed has this value.
+                    description: A random ID. The agent is resumed once the annotation suspension.kube-countersign.dev/resumed has this value.
                     maxLength: 32
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                      message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                      message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                   by:
                     description: Who suspended the agent. The API server checks the name.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   since:
-                    description: When, by that person's clock.
+                    description: When the agent was suspended, by the clock of the person who did it.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -263,7 +264,7 @@ spec:
                     - message: there is no such day or hour
                       rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                   reason:
-                    description: Why. The agent reads it in each denial.
+                    description: Why the agent was suspended. The agent sees this in each denial.
                     maxLength: 256
                     type: string
                 required:
@@ -303,7 +304,7 @@ spec:
     - name: Why
       type: string
       jsonPath: .status.conditions[?(@.type=="Held")].reason
-      description: The gravest bypass that is open.
+      description: The most severe bypass that the agent's permissions allow.
     - name: Suspended
       type: string
       jsonPath: .status.conditions[?(@.type=="Suspended")].status
@@ -316,6 +317,6 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
   conversion:
     strategy: None

@@ -29,8 +29,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or on
-          the page.
+        description: One reviewer's signed verdict on one change request. The reviewer creates it, with kubectl, with kubectl countersign or in
+          the web UI.
         required:
         - spec
         properties:
@@ -54,30 +54,31 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-                  message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only between
-                    them, and no blanks'
+                  message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.'' only between
+                    them, and no spaces'
               reviewer:
-                description: The name of the Reviewer who signed.
+                description: The name of the Reviewer who approves, rejects or confirms.
                 maxLength: 253
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
                 - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-                  message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only between
-                    them, and no blanks'
+                  message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.'' only between
+                    them, and no spaces'
               decision:
                 enum:
                 - Approve
                 - Reject
                 - Confirm
                 type: string
-                description: 'Approve or Reject. One rejection ends the request. Confirm: of your own request, by a touch.'
+                description: Approve or Reject; one rejection ends the change request. Confirm approves your own request with a confirming key,
+                  if the environment sets peopleConfirm.
               comment:
-                description: Why. After a rejection the requester reads it in the status of the ChangeRequest.
+                description: The reviewer's reason. After a rejection, the requester sees it in the status of the ChangeRequest.
                 maxLength: 1000
                 type: string
               signature:
-                description: What ssh-keygen -Y sign wrote over the change request's statement, with the signature namespace approve@kube-countersign.dev,
+                description: The output of ssh-keygen -Y sign for the ChangeRequest's spec.statement, with the signature namespace approve@kube-countersign.dev,
                   reject@kube-countersign.dev or confirm@kube-countersign.dev.
                 maxLength: 16384
                 minLength: 1
@@ -104,7 +105,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - rule: self == oldSelf
-              message: 'a signature stands on this: it cannot be changed, create another one'
+              message: this is immutable, because a signature covers it; create a new object instead
           status:
             description: What the operator has seen of this signature.
             properties:
@@ -119,7 +120,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -128,7 +129,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -139,12 +140,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -162,7 +163,7 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
             type: object
     subresources:
       status: {}
@@ -178,7 +179,7 @@ spec:
     - name: Change-Request
       type: string
       jsonPath: .spec.changeRequest
-      description: What was signed.
+      description: The ChangeRequest that this verdict is for.
     - name: Comment
       type: string
       jsonPath: .spec.comment
@@ -187,7 +188,7 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
     selectableFields:
     - jsonPath: .spec.changeRequest
     - jsonPath: .spec.reviewer

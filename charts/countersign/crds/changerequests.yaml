@@ -29,7 +29,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A change that Countersign refused, and for which people can sign. Only the webhook creates it, when it refuses.
+        description: A change that requires approval. Countersign's webhook creates the ChangeRequest when it denies the change. Once reviewers
+          have approved it, the requester retries.
         required:
         - spec
         properties:
@@ -50,7 +51,7 @@ spec:
                 description: The cluster that this is about.
                 properties:
                   name:
-                    description: What people call the cluster.
+                    description: The cluster's display name (the chart's value clusterName).
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -64,7 +65,7 @@ spec:
                 - uid
                 type: object
               operation:
-                description: What was asked for.
+                description: The requested operation.
                 enum:
                 - CREATE
                 - UPDATE
@@ -91,7 +92,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; left out for a cluster-scoped object.
+                    description: Its namespace; omitted for a cluster-scoped object.
                     maxLength: 63
                     type: string
                   name:
@@ -100,7 +101,7 @@ spec:
                     minLength: 1
                     type: string
                   uid:
-                    description: 'Its UID: an object created later under the same name is another one. Left out for a CREATE.'
+                    description: 'Its UID: an object created later under the same name is not covered. Omitted for a CREATE.'
                     maxLength: 128
                     type: string
                 required:
@@ -127,7 +128,7 @@ spec:
                     - rule: self.matches("^(sha256:[0-9a-f]{64})?$")
                       message: 'write sha256: and 64 hex digits'
                   lines:
-                    description: 'The same for people: one change a line.'
+                    description: The change in human-readable form, one difference per line.
                     items:
                       maxLength: 512
                       type: string
@@ -143,12 +144,12 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                    description: PersistentVolumeClaims and their data.
+                    description: The number of PersistentVolumeClaims that would be deleted.
                   loadBalancers:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                    description: LoadBalancer Services and their addresses.
+                    description: The number of LoadBalancer Services that would lose their address.
                 type: object
                 default: {}
               requester:
@@ -160,7 +161,7 @@ spec:
                     minLength: 1
                     type: string
                   key:
-                    description: What tells this requester from others.
+                    description: Identifies the requester. An approval is valid only for a requester with this key.
                     maxLength: 16384
                     minLength: 1
                     type: string
@@ -174,7 +175,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   sponsors:
-                    description: The people who run these agents; their signatures do not count.
+                    description: The people who run these agents; they cannot approve this request.
                     items:
                       maxLength: 1024
                       minLength: 1
@@ -187,7 +188,7 @@ spec:
                 - key
                 type: object
               environments:
-                description: The environments that hold the change back.
+                description: The ProtectedEnvironments that require approval for this change.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -196,17 +197,17 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               required:
-                description: How many people must sign.
+                description: How many reviewers must approve.
                 maximum: 21
                 minimum: 1
                 type: integer
               round:
-                description: Counts how often the same change was asked for.
+                description: 1 for the first request for this change, 2 for the next, and so on.
                 maximum: 2147483647
                 minimum: 1
                 type: integer
               expiresAt:
-                description: Signatures count until then.
+                description: When the request expires, unless it has been approved.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -231,7 +232,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - rule: self == oldSelf
-              message: 'a signature stands on this: it cannot be changed, create another one'
+              message: this is immutable, because a signature covers it; create a new object instead
           status:
             description: What the operator has seen of this request. Nobody else writes it. It can end a round, and never allows anything.
             properties:
@@ -246,7 +247,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -255,7 +256,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -266,12 +267,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -289,7 +290,7 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               impact:
                 additionalProperties:
                   maximum: 2147483647
@@ -299,7 +300,7 @@ spec:
                 maxProperties: 64
                 type: object
               losses:
-                description: The claims and load balancers that would be deleted, as they were when the request was new. Signatures cover spec.losses.
+                description: One line for each PVC, volume and load balancer that would be deleted. Programs should read lossDetails.
                 items:
                   maxLength: 1024
                   type: string
@@ -307,7 +308,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               kept:
-                description: How long data is kept after the deletion, so that people can undo it; and what is lost for good.
+                description: What can be restored after the deletion, and what is permanently lost, as a sentence. Programs should read retention.
                 maxLength: 2048
                 type: string
               review:
@@ -325,10 +326,10 @@ spec:
                     description: When the operator read it.
                   protectedFromPeople:
                     default: false
-                    description: Whether one of the request's environments holds people back, too.
+                    description: Whether one of the request's environments also requires approval for people's changes.
                     type: boolean
                   use:
-                    description: The gravest way in which the target of a deletion is in use.
+                    description: The most significant way in which the target of a deletion is in use.
                     enum:
                     - Mounted
                     - Serving
@@ -338,7 +339,7 @@ spec:
                     type: string
                     default: Unknown
                   inUse:
-                    description: 'The same in words: pods, Services, hosts, mounts.'
+                    description: 'What uses the target: pods, Services, hosts, mounts.'
                     maxLength: 1024
                     type: string
                   madeAt:
@@ -351,7 +352,7 @@ spec:
                       rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     description: When the target was created.
                   madeBy:
-                    description: Who created it, if the API server has noted that.
+                    description: Who created it, if that was recorded.
                     maxLength: 1024
                     type: string
                   secrets:
@@ -365,7 +366,7 @@ spec:
                     x-kubernetes-list-type: atomic
                 type: object
               approvals:
-                description: The signatures that count now.
+                description: The approvals that currently count.
                 items:
                   description: One person's signature that counts.
                   properties:
@@ -396,11 +397,11 @@ spec:
                 - reviewer
                 x-kubernetes-list-type: map
               signed:
-                description: How many of the required people have signed, and who.
+                description: How many of the required reviewers have approved, and who.
                 maxLength: 1024
                 type: string
               eligibleReviewers:
-                description: The Reviewers whose signature would count.
+                description: The Reviewers who may approve this request.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -409,7 +410,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               confirmer:
-                description: The Reviewer who asked for this change, and who can let it through alone, by a touch.
+                description: The Reviewer who requested this change, if they may confirm it themselves with a confirming key.
                 maxLength: 253
                 type: string
               message:
@@ -544,11 +545,11 @@ spec:
     - name: Signed
       type: string
       jsonPath: .status.signed
-      description: How many of the required people have signed, and who.
+      description: How many of the required reviewers have approved, and who.
     - name: Operation
       type: string
       jsonPath: .spec.operation
-      description: What was asked for.
+      description: The requested operation.
       priority: 1
     - name: Resource
       type: string
@@ -573,15 +574,15 @@ spec:
     - name: Sponsors
       type: string
       jsonPath: .spec.requester.sponsors
-      description: Who runs the agent, and cannot sign.
+      description: Who runs the agent, and so cannot approve.
     - name: Expires
       type: string
       jsonPath: .spec.expiresAt
-      description: Until when signatures count.
+      description: When the request expires.
     - name: Round
       type: integer
       jsonPath: .spec.round
-      description: How often the same was asked for.
+      description: How often this change has been requested.
       priority: 1
     - name: Message
       type: string
@@ -591,7 +592,7 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
     selectableFields:
     - jsonPath: .status.outcome
     - jsonPath: .spec.target.name

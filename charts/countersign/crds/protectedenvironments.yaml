@@ -29,8 +29,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: A set of namespaces that nobody deletes until enough people have signed. If several environments cover a namespace, all must
-          be satisfied.
+        description: A set of namespaces in which destructive changes require approval. By default this applies only to registered agents, and
+          people delete freely; see spec.protectFrom. If several environments cover a namespace, the requirements of all apply.
         required:
         - spec
         properties:
@@ -48,10 +48,10 @@ spec:
             description: What is protected, from whom, by how many signatures.
             properties:
               namespaces:
-                description: 'The namespaces of the environment; left out: every namespace.'
+                description: 'The namespaces of the environment. Default: all namespaces.'
                 properties:
                   selector:
-                    description: 'By their labels; left out: every namespace.'
+                    description: 'Selects namespaces by label. Default: all namespaces.'
                     properties:
                       matchLabels:
                         additionalProperties:
@@ -116,7 +116,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     maxItems: 256
                     type: array
                     x-kubernetes-list-type: set
@@ -128,10 +128,10 @@ spec:
                 - People
                 - Everyone
                 type: string
-                description: 'Agents: only agents are held back. People: humans too. Everyone: ServiceAccounts too, but never the cluster''s own
-                  controllers.'
+                description: 'Whose changes require approval. Agents: only registered agents. People: also humans. Everyone: also ServiceAccounts,
+                  but never the cluster''s own controllers.'
               except:
-                description: Requesters that are let through; never agents.
+                description: Identities that need no approval. Agents cannot be exempted.
                 items:
                   description: One way to recognise a requester, in the shape of RBAC subjects. All of its fields must match.
                   properties:
@@ -141,10 +141,10 @@ spec:
                       - User
                       - Group
                       type: string
-                      description: What `name` is the name of.
+                      description: The kind of subject, as in a RoleBinding.
                     name:
-                      description: 'ServiceAccount: its name, or * for every account of the namespace. User: an anchored glob with * and ?, for
-                        an agent in upper or lower case. Group: its exact name.'
+                      description: 'ServiceAccount: its name, or * for all ServiceAccounts of the namespace. User: the username, in which * and
+                        ? are wildcards; for an agent, case is ignored. Group: its exact name.'
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -155,9 +155,9 @@ spec:
                       description: The ServiceAccount's namespace; only for ServiceAccounts.
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     groups:
-                      description: Groups that the requester must hold as well, all of them.
+                      description: The subject matches only a requester who is also in all of these groups.
                       items:
                         maxLength: 256
                         minLength: 1
@@ -175,7 +175,7 @@ spec:
                         minItems: 1
                         type: array
                         x-kubernetes-list-type: atomic
-                      description: 'Extra values of the requester: for each key one of these globs must match.'
+                      description: The subject matches only if, for each key, a value in the requester's userInfo.extra matches one of these globs.
                       maxProperties: 16
                       type: object
                   required:
@@ -183,9 +183,9 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: a ServiceAccount needs its namespace, and nothing else has one
+                  - message: set namespace for a ServiceAccount, and omit it for a User or Group
                     rule: (self.kind == 'ServiceAccount') == has(self.__namespace__)
-                  - message: a ServiceAccount is named in full, or by * alone for every account of its namespace
+                  - message: write the ServiceAccount's exact name, or * alone for all ServiceAccounts of its namespace
                     rule: self.kind != 'ServiceAccount' || self.name == '*' || (size(self.name) <= 253 && self.name.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'))
                 maxItems: 64
                 type: array
@@ -198,11 +198,11 @@ spec:
                   message: write a duration such as 30m, 24h or 7d
                 - message: must be longer than zero
                   rule: self.matches('[1-9]')
-                description: 'How long people and agents may delete what they created themselves, if nobody else''s work goes with it; omitted:
-                  never.'
+                description: 'For how long people and agents may delete what they created without approval, unless that also deletes somebody
+                  else''s objects. Default: never.'
               protect:
-                description: 'Everything (or left out): also what runs in the namespaces (Deployments, StatefulSets, DaemonSets, CronJobs) and
-                  what makes it reachable (Services, Ingresses, Gateways and their routes). Data: only namespaces, and what holds or owns data.'
+                description: 'Which deletions require approval. Data: namespaces, and objects that hold or own data. Everything (the default):
+                  also Deployments, StatefulSets, DaemonSets, CronJobs, Services, Ingresses, Gateways and their routes.'
                 enum:
                 - Everything
                 - Data
@@ -213,25 +213,26 @@ spec:
                 - Enforce
                 type: string
                 default: Enforce
-                description: Audit allows everything and records what it would refuse. Going back from Enforce is a guarded change.
+                description: Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect
+                  data and Countersign itself deny in both modes. Changing Enforce to Audit requires approval.
               approvals:
-                description: Who must sign, and how long that holds.
+                description: Who must approve, and for how long an approval is valid.
                 properties:
                   required:
                     default: 1
-                    description: How many people must sign.
+                    description: How many reviewers must approve.
                     maximum: 20
                     minimum: 1
                     type: integer
                   teams:
-                    description: 'Only members of one of these teams count; left out: every Reviewer.'
+                    description: 'Only members of these teams may approve. Default: all Reviewers.'
                     items:
                       maxLength: 63
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                        message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                        message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: set
@@ -241,7 +242,7 @@ spec:
                     type: boolean
                   useWithin:
                     default: 1h
-                    description: How long an approved change can be made, counted from the last required signature.
+                    description: How long an approved change can be made, counted from the last required approval.
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
@@ -253,30 +254,30 @@ spec:
                 default: {}
               peopleConfirm:
                 type: boolean
-                description: Whether people let their own changes through by touching a key, in place of other people's signatures. Agents need
-                  signatures as before.
+                description: Whether people may confirm their own changes by touching a confirming key, instead of asking a reviewer. Agents still
+                  need approval.
               registration:
                 enum:
                 - Open
                 - Closed
                 type: string
-                description: 'Only in the environment ''default''. Open (or left out): Reviewers may be registered freely. Closed, for good: registering
-                  one is a guarded change. The operator closes it.'
+                description: 'Only in the environment ''default''. Open (the default): Reviewers can be registered without approval. Closed: that
+                  requires approval. The operator closes registration, and it cannot be reopened.'
               lockdownLifted:
                 maxLength: 32
                 minLength: 1
                 type: string
-                description: 'Only in the environment ''default''. The incident (status.lockdown.incident) that people have looked into: its lockdown
-                  ends. A guarded change for everybody: a second human signs for it.'
+                description: Only in the environment 'default'. Set it to status.lockdown.incident to end that lockdown. This always requires
+                  approval.
                 x-kubernetes-validations:
                 - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                  message: write small letters and digits, with '-' only between them, and no blanks
+                  message: write lowercase letters and digits, with '-' only between them, and no spaces
               glass:
-                description: 'Only in the environment ''default'', set by a human: for one hour people (never agents) need no signatures. It has
-                  to be announced ahead, and everybody is told. To end it, remove this field.'
+                description: 'Only in the environment ''default'', set by a human. Break-glass: for one hour, people (never agents) need no approval.
+                  It must be announced ahead, and Countersign reports it. To end it, remove this field.'
                 properties:
                   from:
-                    description: When it begins. It ends after one hour.
+                    description: When break-glass begins. It ends after one hour.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -290,7 +291,7 @@ spec:
                     minLength: 1
                     type: string
                   why:
-                    description: Why, for everybody to read.
+                    description: Why you need break-glass. Everybody can read this.
                     maxLength: 500
                     minLength: 10
                     type: string
@@ -302,13 +303,13 @@ spec:
               keepDeleted:
                 maxLength: 24
                 type: string
-                description: 'How long volumes and copies of what people sign away are kept, so that `kubectl countersign undo` can bring them
-                  back. Left out: 7d. 0s keeps nothing.'
+                description: 'For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: 7d.
+                  0s retains nothing.'
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d
               resources:
-                description: 'Further kinds whose deletion is held back: in the environment''s namespaces, or everywhere when cluster-scoped.'
+                description: 'Additional kinds whose deletion requires approval: in the environment''s namespaces, or everywhere when cluster-scoped.'
                 items:
                   description: A kind of resource, by API group and plural name.
                   properties:
@@ -326,7 +327,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z]([-a-z0-9]*[a-z0-9])?$")
-                        message: write the plural name in small letters, such as configmaps
+                        message: write the plural name in lowercase letters, such as configmaps
                   required:
                   - group
                   - resource
@@ -338,8 +339,8 @@ spec:
                 - resource
                 x-kubernetes-list-type: map
               cloudAccounts:
-                description: 'ServiceAccounts that a cloud trusts. Their tokens, workloads, pods and annotations need signatures: for agents,
-                  and for people whom this environment holds back.'
+                description: ServiceAccounts with access to a cloud account. Getting their tokens, running or entering their pods, and changing
+                  their annotations require approval, for agents and for the people that protectFrom covers.
                 items:
                   description: A ServiceAccount whose tokens a cloud accepts.
                   properties:
@@ -350,7 +351,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                        message: write small letters and digits, with '-' only between them, and no blanks
+                        message: write lowercase letters and digits, with '-' only between them, and no spaces
                     name:
                       description: The name of the ServiceAccount.
                       maxLength: 253
@@ -358,11 +359,11 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
-                        message: 'write the name that `kubectl get` lists, not a username: small letters and digits, with ''-'' and ''.'' only
-                          between them, and no blanks'
+                        message: 'write the name that `kubectl get` lists, not a username: lowercase letters and digits, with ''-'' and ''.''
+                          only between them, and no spaces'
                     role:
-                      description: 'Who it is there: the ARN of an AWS role, the address of a Google service account, or TENANT-ID/CLIENT-ID for
-                        Azure.'
+                      description: 'The cloud identity that the ServiceAccount can assume: the ARN of an AWS role, the address of a Google service
+                        account, or TENANT-ID/CLIENT-ID for Azure.'
                       maxLength: 256
                       type: string
                       x-kubernetes-validations:
@@ -390,10 +391,10 @@ spec:
                         message: write a duration such as 30m, 24h or 7d
                       - message: must be longer than zero
                         rule: self.matches('[1-9]')
-                      description: 'How long signatures buy new tokens. Left out: 1h.'
+                      description: 'For how long after approval the requester can get new tokens. Default: 1h.'
                     unsigned:
                       type: boolean
-                      description: Nobody has to sign. Only for a role that can delete nothing.
+                      description: If true, no approval is required. Set it only for a role that can delete nothing.
                   required:
                   - namespace
                   - name
@@ -412,7 +413,7 @@ spec:
                 - Report
                 - Widen
                 type: string
-                description: Has no effect. Set protectFrom to also hold back the people and accounts that an agent could impersonate.
+                description: Has no effect. Set protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate.
             required:
             - protectFrom
             type: object
@@ -431,7 +432,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -440,7 +441,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -451,12 +452,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -474,18 +475,18 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               lockdown:
-                description: 'Only in the environment ''default'': the last one, lifted or not.'
+                description: Only in the environment 'default'. The most recent lockdown, even if it has ended.
                 properties:
                   incident:
-                    description: To end the lockdown, people write this into spec.lockdownLifted after they have investigated.
+                    description: The incident's ID. To end the lockdown after you have investigated, copy it into spec.lockdownLifted.
                     maxLength: 32
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - rule: self.matches("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
-                      message: write small letters and digits, with '-' only between them, and no blanks
+                      message: write lowercase letters and digits, with '-' only between them, and no spaces
                   since:
                     description: When the tampering was noticed.
                     maxLength: 64
@@ -496,11 +497,11 @@ spec:
                     - message: there is no such day or hour
                       rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                   guard:
-                    description: Which guard.
+                    description: The admission policy or webhook configuration that was tampered with.
                     maxLength: 300
                     type: string
                   what:
-                    description: What happened to the guard.
+                    description: What was done to it.
                     maxLength: 1000
                     type: string
                 required:
@@ -510,8 +511,8 @@ spec:
                 - what
                 type: object
               strongerAccounts:
-                description: 'Only in the environment ''default'': ServiceAccounts that are no agents and may do what agents may not, the gravest
-                  first. Agents are kept from using them.'
+                description: Only in the environment 'default'. Privileged ServiceAccounts, which have permissions that agents may not have, the
+                  most privileged first. Agents may not use them without approval.
                 items:
                   maxLength: 1000
                   type: string
@@ -521,14 +522,14 @@ spec:
             type: object
         x-kubernetes-validations:
         - rule: '!has(self.spec.registration) || self.metadata.name == ''default'''
-          message: registration is a setting of the environment 'default' alone; leave it out here
+          message: only the environment 'default' may set registration; remove the field
           fieldPath: .spec.registration
         - rule: self.metadata.name == 'default' || !(has(self.spec.lockdownLifted) || has(self.spec.glass))
-          message: lockdownLifted and glass are settings of the environment 'default' alone; leave them out here
+          message: only the environment 'default' may set lockdownLifted and glass; remove these fields
           fieldPath: .spec
         - rule: '!has(oldSelf.spec.registration) || oldSelf.spec.registration != ''Closed'' || (has(self.spec.registration) && self.spec.registration
             == ''Closed'')'
-          message: 'registration is closed for good; leave registration: Closed in place (chart value default.registration=Closed)'
+          message: 'registration cannot be reopened; keep registration: Closed (chart value default.registration=Closed)'
           fieldPath: .spec.registration
     subresources:
       status: {}
@@ -536,27 +537,27 @@ spec:
     - name: Protect-From
       type: string
       jsonPath: .spec.protectFrom
-      description: Who is held back.
+      description: Whose changes require approval.
     - name: Mode
       type: string
       jsonPath: .spec.mode
-      description: Whether requests are refused, or only recorded.
+      description: Whether protected changes are denied, or only recorded.
     - name: Required
       type: integer
       jsonPath: .spec.approvals.required
-      description: How many people must sign.
+      description: How many reviewers must approve.
     - name: Teams
       type: string
       jsonPath: .spec.approvals.teams
-      description: Whose signatures count.
+      description: The teams that may approve.
     - name: In-Force
       type: string
       jsonPath: .status.conditions[?(@.type=="InForce")].status
-      description: Whether the API server asks the webhook, and gets answers.
+      description: Whether the API server calls the webhook, and gets answers.
     - name: Use-Within
       type: string
       jsonPath: .spec.approvals.useWithin
-      description: How long signatures may be used.
+      description: For how long an approval is valid.
       priority: 1
     - name: Own-Work
       type: string
@@ -566,15 +567,15 @@ spec:
     - name: Registration
       type: string
       jsonPath: .spec.registration
-      description: Whether Reviewers may still register freely.
+      description: Whether Reviewers can still be registered without approval.
       priority: 1
     - name: Satisfiable
       type: string
       jsonPath: .status.conditions[?(@.type=="Satisfiable")].status
-      description: Whether enough people are registered who could sign.
+      description: Whether enough eligible reviewers are registered.
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
   conversion:
     strategy: None

@@ -29,7 +29,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'One person who may sign change requests: the second human. A quorum counts the person once, with all usernames and keys.'
+        description: A person who may approve change requests. A quorum counts the person once, however many usernames and keys they have.
         required:
         - spec
         properties:
@@ -57,30 +57,31 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               teams:
-                description: The teams this person signs for, as named in environments.
+                description: This person's teams, as named in a ProtectedEnvironment's spec.approvals.teams.
                 items:
                   maxLength: 63
                   minLength: 1
                   type: string
                   x-kubernetes-validations:
                   - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                    message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                    message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                 maxItems: 64
                 type: array
                 x-kubernetes-list-type: set
               keys:
-                description: Keys whose signatures count. A sponsor who never signs needs none. Taking a key out revokes it at once.
+                description: The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes
+                  it at once.
                 items:
                   description: A public key that this person signs with.
                   properties:
                     name:
-                      description: What people call the key; shown beside each signature.
+                      description: A name for the key, shown beside each approval.
                       maxLength: 63
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                        message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                        message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                     publicKey:
                       description: 'One line of OpenSSH''s public key format, as in id_ed25519.pub: ed25519, ecdsa, rsa (3072 bits or more), or
                         sk-.'
@@ -110,25 +111,25 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   optionalOldSelf: true
                   rule: oldSelf.hasValue() || size(self) <= 16
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   rule: self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= 16
               confirmingKeys:
-                description: Keys that this person touches to let their own changes through, where an environment says peopleConfirm. They sign
-                  for nobody else. A second person always signs for a new one.
+                description: Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm.
+                  They cannot approve other requests. Adding one always requires approval.
                 items:
                   description: A public key that this person signs with.
                   properties:
                     name:
-                      description: What people call the key; shown beside each signature.
+                      description: A name for the key, shown beside each approval.
                       maxLength: 63
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
                       - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
-                        message: write letters and digits, with '-', '.' and '_' only between them, and no blanks
+                        message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
                     publicKey:
                       description: 'One line of OpenSSH''s public key format, as in id_ed25519.pub: ed25519, ecdsa, rsa (3072 bits or more), or
                         sk-.'
@@ -158,10 +159,10 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   optionalOldSelf: true
                   rule: oldSelf.hasValue() || size(self) <= 16
-                - message: add 16 keys at most in one change, so that who signs for them can read each; add the others after it
+                - message: add 16 keys at most in one change, so that reviewers can check each; add the others afterwards
                   rule: self.filter(key, !oldSelf.exists(old, old.name == key.name && old.publicKey == key.publicKey)).size() <= 16
             required:
             - usernames
@@ -180,7 +181,7 @@ spec:
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - 'True'
                       - 'False'
@@ -189,7 +190,7 @@ spec:
                     observedGeneration:
                       minimum: 0
                       type: integer
-                      description: The generation of the object that this was seen on.
+                      description: The metadata.generation that this condition describes.
                     lastTransitionTime:
                       description: When the status last changed.
                       maxLength: 64
@@ -200,12 +201,12 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                     reason:
-                      description: One CamelCase word for machines.
+                      description: The reason in CamelCase, for programs.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: A human-readable explanation.
                       maxLength: 4096
                       type: string
                   required:
@@ -223,7 +224,7 @@ spec:
               observedGeneration:
                 minimum: 0
                 type: integer
-                description: The generation that this status is about.
+                description: The metadata.generation that this status describes.
               lastSigned:
                 maxLength: 64
                 type: string
@@ -240,11 +241,11 @@ spec:
     - name: Usernames
       type: string
       jsonPath: .spec.usernames
-      description: Who this person is to the API server.
+      description: This person's Kubernetes usernames.
     - name: Teams
       type: string
       jsonPath: .spec.teams
-      description: The teams this person signs for.
+      description: This person's teams.
     - name: Key
       type: string
       jsonPath: .spec.keys[0].name
@@ -252,16 +253,16 @@ spec:
     - name: Key-Expires
       type: string
       jsonPath: .spec.keys[0].notAfter
-      description: Until when the first key counts.
+      description: When the first key expires.
       priority: 1
     - name: Last-Signed
       type: date
       jsonPath: .status.lastSigned
-      description: When this person last signed something.
+      description: When this person last gave a verdict.
       priority: 1
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when.
+      description: When the object was created.
   conversion:
     strategy: None
