@@ -61,7 +61,7 @@ EVERYTHING: dict[str, Any] = {
         "approvals": {"required": 2, "teams": ["sre"], "hardwareKeysOnly": True},
     },
 }
-PAGES = (page("docs/clusters.md"), page("docs/how-to.md"))
+PAGES = [page(f"docs/{name}.md") for name in ("clusters", "protection", "reviewers", "operations")]
 CASES: Mapping[str, dict[str, Any]] = {
     "as shipped": {},
     "everything": EVERYTHING,

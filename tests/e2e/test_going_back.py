@@ -61,6 +61,6 @@ def test_helm_names_earlier_environments_and_one_person_removes_newer_fields(tmp
         [line] = [shlex.split(each) for each in notes.splitlines() if "kubectl patch" in each]
         assert "earlier" in line
         assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
-        _life.typed(own, "alice", "docs/upgrade.md", section="Going back")
+        _life.typed(own, "alice", "docs/upgrade.md", section="Prepare a rollback")
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
         assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()

@@ -45,7 +45,7 @@ def test_one_line_frees_everybody_and_helm_brings_the_guards_back_or_uninstalls(
                 own.stop_operator()
             assert "failed calling webhook" in own.delete_namespace(held, stuck).message
             own.delete("rogue", path("clusterroles", "countersign-operator")).refused()
-            _life.typed(own, "alice", "docs/breaking-glass.md", section="2. The last resort")
+            _life.typed(own, "alice", "docs/breaking-glass.md", section="Turn Countersign off")
             waiting.until(lambda: not own.guards(), "the guards were to go", timeout=60)
             waiting.allowed(lambda: own.delete_namespace(held, stuck, dry_run=True), "the deletion")
 
