@@ -1,5 +1,5 @@
-"""README and docs/how-to.md: what their commands and blocks would write is accepted, and the README
-registers everybody whom it names.
+"""The README and the guides: what their commands and manifests would create is accepted, and the
+README registers everybody whom it names.
 """
 
 from __future__ import annotations
@@ -88,13 +88,18 @@ def test_the_readme_registers_everybody_whom_it_names(capsys: pytest.CaptureFixt
     assert set(findings(documents)) == {NOTHING_FOUND}, "a sponsor who is no Reviewer is a warning"
 
 
-def test_settings_are_accepted(capsys: pytest.CaptureFixture[str]) -> None:
-    blocks = [
-        document
-        for block in page("docs/how-to.md").blocks("yaml")
-        for document in yaml.safe_load_all(block.text)
-    ]
-    for documents in (blocks, written_by_commands("docs/how-to.md", capsys)):
-        found = findings(documents)
-        assert found
-        assert [error for each in found for error in each.errors] == []
+@pytest.mark.parametrize("name", ["docs/agents.md", "docs/concepts.md"])
+def test_manifests_in_the_guides_are_accepted(name: str) -> None:
+    blocks = page(name).blocks("yaml")
+    assert_accepted([document for block in blocks for document in yaml.safe_load_all(block.text)])
+
+
+@pytest.mark.parametrize("name", ["docs/protection.md", "docs/reviewers.md"])
+def test_commands_in_the_guides_are_accepted(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert_accepted(written_by_commands(name, capsys))
+
+
+def assert_accepted(documents: list[dict[str, Any]]) -> None:
+    found = findings(documents)
+    assert found
+    assert [error for each in found for error in each.errors] == []

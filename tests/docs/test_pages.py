@@ -32,6 +32,7 @@ _PARSERS = {
     "AgentIdentity": wire.parse_agent_identity,
     "Reviewer": wire.parse_reviewer,
     "ProtectedEnvironment": wire.parse_environment,
+    "Approval": wire.parse_approval,
 }
 _VALUES: Mapping[str, Any] = yaml.load(
     (ROOT / "charts/countersign/values.yaml").read_text(), yaml.CSafeLoader
@@ -58,6 +59,26 @@ def test_links_lead_somewhere() -> None:
     )
 
 
+def test_images_are_files_of_the_repository() -> None:
+    """So that the site loads nothing from another host."""
+
+    def check(each: Page) -> list[str]:
+        sources = re.findall(r'(?:!\[[^\]]*\]\(|<img src=")([^)"]+)', each.prose())
+        return [source for source in sources if not (each.path.parent / source).is_file()]
+
+    assert faults_of(check) == {}
+
+
+def test_no_command_contains_the_placeholder_for_the_publisher() -> None:
+    chart = page("charts/countersign/README.md")
+    assert {
+        each.name
+        for each in (*_PAGES, chart)
+        for code in (*each.inline_code(), *(block.text for block in each.blocks()))
+        if "/ORGANISATION" in code
+    } == set()
+
+
 def test_commands_are_written_as_a_shell_reads_them() -> None:
     def check(each: Page) -> Iterator[str]:
         scripts = [(block.line, block.text) for block in each.blocks("sh")]
@@ -74,14 +95,14 @@ def test_commands_are_written_as_a_shell_reads_them() -> None:
 
 
 def test_every_block_is_of_a_known_language() -> None:
-    """sh is checked, console is run, yaml is read, python is tried by test_contributing.py; what
-    has no language is a picture.
+    """sh is checked, console is run, yaml is read, python is tried by test_contributing.py, text is
+    the tutorial's output; what has no language is a picture.
     """
     assert (
         faults_of(
             lambda each: (
                 {block.language for block in each.blocks()}
-                - {"sh", "console", "yaml", "python", ""}
+                - {"sh", "console", "yaml", "python", "text", ""}
             )
         )
         == {}

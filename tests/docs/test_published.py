@@ -1,6 +1,7 @@
-"""Alerts and refusals of installed versions link to the manual.
+"""Denials, alerts, Helm's notes and the plugin of installed versions link to the manual.
 
-So each page and heading in published.txt keeps opening.
+published.txt lists each link that an earlier version prints, and the headings that people may have
+bookmarked. All of them must keep opening.
 """
 
 from pathlib import Path
@@ -8,8 +9,9 @@ from pathlib import Path
 from tests.docs.pages import pages
 
 
-def test_each_published_heading_still_opens() -> None:
+def test_each_published_link_still_opens() -> None:
     published = set(Path(__file__).with_name("published.txt").read_text().split())
-    assert published
-    there = {f"{each.name}#{anchor}" for each in pages() for anchor in each.anchors()}
+    assert {"docs/breaking-glass.md", "docs/operations.md#countersignnoleader"} <= published
+    there = {each.name for each in pages()}
+    there |= {f"{each.name}#{anchor}" for each in pages() for anchor in each.anchors()}
     assert published - there == set(), 'keep it as <a id="ANCHOR"></a> above the new heading'
