@@ -1,4 +1,4 @@
-"""Whether a command said what a page shows. Pure."""
+"""Compares a command's output with the sample that a page shows. Pure."""
 
 from __future__ import annotations
 
@@ -6,57 +6,45 @@ import re
 from collections.abc import Sequence
 
 _ANY = "..."
-# What differs from one run, or one cluster, to the next.
+_MONTH = "(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)[a-z]*"
+_WEEKDAY = "(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*"
+# What differs from one run to the next. Lines are joined first, because a longer date or age moves
+# the line breaks and the columns.
 _VOLATILE = (
+    (re.compile(r"\s+"), " "),
     (re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"), "UID"),
     (re.compile(r"sha256:[0-9a-f]{64}"), "DIGEST"),
-    (re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d)?Z"), "TIME"),
-    (re.compile(r'(?<=" on )\S+(?= needs )'), "CLUSTER"),
-    (re.compile(r'(?<=cluster\.name: )".*"'), "CLUSTER"),
-    (re.compile(r"(?<=Who can sign: )[^.]+"), "PEOPLE"),
-    (re.compile(r"(?<= )(\d+[smhd]){1,2}$"), "AGE"),
-    (re.compile(r"\s+"), " "),
+    (re.compile(r"SHA256:[\w+/]{43}"), "FINGERPRINT"),
+    (re.compile(r"AAAA[\w+/]{40,}=*"), "KEY"),
+    (re.compile(r"(?<=-)[0-9a-f]{8}(?:[0-9a-f]{4})?\b"), "ID"),
+    (re.compile(r"https://127\.0\.0\.1:\d+"), "SERVER"),
+    (re.compile(rf"{_WEEKDAY} {_MONTH} \d+ \d\d:\d\d:\d\d \d{{4}}"), "TIME"),
+    (re.compile(r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z?)?"), "TIME"),
+    (re.compile(rf"(?:{_WEEKDAY},? )?\d{{1,2}} {_MONTH}(?: \d{{4}})?"), "DATE"),
+    (re.compile(r"\b\d\d:\d\d(?::\d\d)?\b"), "TIME"),
+    (re.compile(r"\b(?:\d+[smhd]){1,2}\b"), "AGE"),
 )
 
 
-def plain(line: str) -> str:
-    for pattern, word in _VOLATILE:
-        line = pattern.sub(word, line.strip())
-    return line
+def mask_volatile(lines: Sequence[str]) -> str:
+    """The lines as one, with placeholders for times, keys and generated names."""
+    text = " ".join(lines)
+    for pattern, placeholder in _VOLATILE:
+        text = pattern.sub(placeholder, text)
+    return text.strip()
 
 
 def difference(shown: Sequence[str], said: Sequence[str]) -> str:
-    """What the page shows and the command did not say; "" where they agree.
+    """Both texts if the output does not match the sample, and "" if it does.
 
-    A line `...` stands for any number of lines.
+    A line `...` in the sample stands for any text.
     """
-    wanted = [plain(line) for line in shown]
-    actual = [plain(line) for line in said if line.strip()]
-    return "" if _matches(wanted, actual) else _explained(wanted, actual)
+    parts = re.split(rf"(?m)^{re.escape(_ANY)}$", "\n".join(shown))
+    pattern = ".*".join(re.escape(mask_volatile([part])) for part in parts)
+    if re.fullmatch(pattern, mask_volatile(said)):
+        return ""
+    return "\n".join(["the page shows:", *_indent(shown), "the command printed:", *_indent(said)])
 
 
-def _matches(wanted: Sequence[str], actual: Sequence[str]) -> bool:
-    if not wanted:
-        return not actual
-    if wanted[0] == _ANY:
-        return any(_matches(wanted[1:], actual[start:]) for start in range(len(actual) + 1))
-    return bool(actual) and _agree(wanted[0], actual[0]) and _matches(wanted[1:], actual[1:])
-
-
-def _agree(wanted: str, actual: str) -> bool:
-    """A line may end in `...` too."""
-    return (
-        actual.startswith(wanted.removesuffix(_ANY)) if wanted.endswith(_ANY) else wanted == actual
-    )
-
-
-def _explained(wanted: Sequence[str], actual: Sequence[str]) -> str:
-    missing = [
-        line for line in wanted if line != _ANY and not any(_agree(line, each) for each in actual)
-    ]
-    found = "\n".join(f"    {line}" for line in actual) or "    (nothing)"
-    lost = (
-        "\n".join(f"    {line}" for line in missing)
-        or "    (each line is there, but not in this order, or there are more)"
-    )
-    return f"shown and not said:\n{lost}\nsaid:\n{found}"
+def _indent(lines: Sequence[str]) -> list[str]:
+    return [f"    {line}" for line in lines] or ["    (nothing)"]

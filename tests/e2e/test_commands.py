@@ -1,22 +1,27 @@
-"""Every console block of README and docs, typed by the people that it names, on a real cluster: it
-says what the page shows.
+"""Runs every console block of the manual as the user in its prompt, and compares the output with
+what the page shows.
 """
 
 import re
+from dataclasses import replace
 
 import pytest
 
 from tests.controlplane import waiting
+from tests.controlplane.api import path
 from tests.demo.person import Person
 from tests.demo.reading import change_request_in
-from tests.docs.comparing import difference
 from tests.docs.pages import pages
+from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
+from tests.e2e import _life
 
 _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
-_ANSWERED = re.compile(
-    r"^.*?(type the name of the target: |\[y/N\] |The agent reads it: )(.+)$", re.MULTILINE
+# The reviewers' page comes first, because its samples mention the agent's earlier requests. The
+# page that replaces the webhook's certificate comes last.
+_ORDER = {"docs/signing.md": -1, "docs/certificates.md": 1}
+_PAGES = sorted(
+    (page for page in pages() if page.commands()), key=lambda page: _ORDER.get(page.name, 0)
 )
-_TOLD = [page for page in pages() if page.commands()]
 
 _LIVING = """
 apiVersion: v1
@@ -32,65 +37,55 @@ spec: {type: LoadBalancer, ports: [{port: 443}], selector: {app: front}}
 
 
 def test_there_are_pages_with_commands():
-    assert {page.name for page in _TOLD} >= {"README.md", "docs/signing.md", "docs/agents.md"}
+    assert {page.name for page in _PAGES} >= {"README.md", "docs/signing.md", "docs/agents.md"}
 
 
-@pytest.fixture
-def requests(cluster, page):
-    """For each change request that the page names, the namespace is there and kiro has asked:
-    page's name → real name.
-    """
-    named = {match.group(0): match.group(1) for match in _REQUEST.finditer(page.text)}
-    real = {}
-    _remove(cluster, named.values())
-    for name, namespace in named.items():
-        cluster.kubectl("alice", "create", "namespace", namespace).check_returncode()
-        cluster.kubectl(
-            "alice", "apply", "-n", namespace, "-f", "-", stdin=_LIVING
-        ).check_returncode()
-        refused = cluster.kubectl("kiro", "delete", "namespace", namespace)
-        real[name] = change_request_in(refused.stderr)
-        waiting.until(
-            lambda request=real[name]: bool(_looked_at(cluster, request)),
-            f"the operator was to write the status of {real[name]}",
-            timeout=30,
-        )
-    yield real
-    _remove(cluster, named.values(), "--wait=false")
+@pytest.mark.local_only(reason="whole output is predictable only on a control plane of its own")
+@pytest.mark.timeout(900)
+def test_commands_print_what_the_pages_show(tmp_path):
+    with _life.bare_cluster(tmp_path / "cluster") as cluster:
+        _life.install(cluster)
+        for page in _PAGES:
+            play_page(cluster, page, tmp_path / page.path.stem)
 
 
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("page", _TOLD, ids=lambda page: page.name)
-def test_the_commands_say_what_the_page_shows(cluster, page, requests, tmp_path):
-    people = {}
+def play_page(cluster, page, folder):
+    namespaces = {match[0]: match[1] for match in _REQUEST.finditer(page.text)}
+    real_names = {name: open_request(cluster, each) for name, each in namespaces.items()}
+    page_names = {real: name for name, real in real_names.items()}
+    checker = SampleChecker(page)
     for command in page.commands():
-        person = people.setdefault(
-            command.user, Person.at(cluster.paths, command.user, tmp_path / command.user)
-        )
+        person = Person.at(cluster.paths, command.user, folder / command.user)
+        person = replace(person, environment={**person.environment, "COLUMNS": COLUMNS})
         ran = person.run(
-            _real(command.text, requests), answers=_ANSWERED.findall("\n".join(command.shown))
+            rename(command.text, real_names), answers=find_answers(command.shown), terminal=True
         )
-        where = f"{page.name}:{command.line}: {command.user}$ {command.text.splitlines()[0]}"
-        refused = any(line.startswith("Error from server") for line in command.shown)
-        assert (ran.code != 0) == refused, f"{where}\nexit code {ran.code}:\n{ran.text}"
-        wrong = difference([_real(line, requests) for line in command.shown], ran.text.splitlines())
-        assert not wrong, f"{where}\n{wrong}"
-
-
-def _real(text, requests):
-    for name, real in requests.items():
-        text = text.replace(name, real)
-    return text
-
-
-def _looked_at(cluster, request):
-    kind = "changerequests.kube-countersign.dev"
-    return cluster.kubectl(
-        "admin", "get", kind, request, "-o", "jsonpath={.status.review.at}"
-    ).stdout
-
-
-def _remove(cluster, namespaces, *flags):
+        denied = any(line.startswith("Error from server") for line in command.shown)
+        assert (ran.code != 0) == denied, (
+            f"{page.name}:{command.line}: exit code {ran.code}\n{ran.text}"
+        )
+        sample = Sample(command.line + len(command.text.splitlines()), command.shown)
+        checker.compare(sample, rename(ran.text, page_names))
+    checker.finish()
     if namespaces:
-        command = ("delete", "namespace", *namespaces, "--ignore-not-found", *flags)
-        cluster.kubectl("admin", *command, timeout=180).check_returncode()
+        delete = ("delete", "namespace", *namespaces.values(), "--ignore-not-found")
+        cluster.kubectl("admin", *delete, timeout=180).check_returncode()
+
+
+def open_request(cluster, namespace):
+    """Creates the namespace, lets kiro try to delete it, and returns the change request's name."""
+    cluster.kubectl("alice", "create", "namespace", namespace).check_returncode()
+    cluster.kubectl("alice", "apply", "-n", namespace, "-f", "-", stdin=_LIVING).check_returncode()
+    name = change_request_in(cluster.kubectl("kiro", "delete", "namespace", namespace).stderr)
+    waiting.until(
+        lambda: "review" in cluster.api.get(path("changerequests", name)).get("status", {}),
+        f"the operator was to write the status of {name}",
+        timeout=60,
+    )
+    return name
+
+
+def rename(text, names):
+    for old, new in names.items():
+        text = text.replace(old, new)
+    return text

@@ -1,0 +1,64 @@
+"""The manual's sample output: checks it against real output, or replaces it.
+
+The tests that play the manual compare by default. With REFRESH_SAMPLES=1 (`make samples`), they
+write what the commands printed into the pages instead.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from tests.docs.comparing import difference
+from tests.docs.pages import Page
+
+# The width of the terminal in which the samples are taken.
+COLUMNS = "100"
+_ANSWERED = re.compile(r"(\[y/N\] |\b[Tt]ype [^:\n]*: )(\S+)$")
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """The output that a page shows. `line` is the number of its first line, counted from 1."""
+
+    line: int
+    lines: tuple[str, ...]
+
+
+def find_answers(shown: Sequence[str]) -> list[tuple[str, str]]:
+    """The prompts in a sample, each with what the reader types."""
+    return [(found[1], found[2]) for line in shown if (found := _ANSWERED.search(line))]
+
+
+def replace_samples(page: Page, changes: Sequence[tuple[Sample, Sequence[str]]]) -> str:
+    """The page's text, with new lines in place of each sample."""
+    lines = page.text.splitlines()
+    for sample, new in sorted(changes, key=lambda change: -change[0].line):
+        lines[sample.line - 1 : sample.line - 1 + len(sample.lines)] = new
+    return "\n".join(lines) + "\n"
+
+
+@dataclass(slots=True)
+class SampleChecker:
+    """Collects the samples of one page that differ from the real output."""
+
+    page: Page
+    _outdated: list[tuple[Sample, list[str]]] = field(default_factory=list)
+
+    def compare(self, sample: Sample, output: str) -> None:
+        printed = [line.rstrip() for line in output.strip("\n").splitlines()]
+        if difference(sample.lines, printed):
+            self._outdated.append((sample, printed))
+
+    def finish(self) -> None:
+        """Fails if a sample is outdated. With REFRESH_SAMPLES, rewrites the page instead."""
+        if os.environ.get("REFRESH_SAMPLES"):
+            self.page.path.write_text(replace_samples(self.page, self._outdated))
+            return
+        faults = [
+            f"{self.page.name}:{sample.line}: {difference(sample.lines, printed)}"
+            for sample, printed in self._outdated
+        ]
+        assert not faults, "\n".join([*faults, "If the output is right, run `make samples`."])

@@ -1,0 +1,39 @@
+"""A sample in the manual matches real output if only times, keys and generated names differ."""
+
+import pytest
+
+from tests.docs.comparing import difference
+from tests.docs.pages import Page, page
+from tests.docs.samples import Sample, find_answers, replace_samples
+
+
+@pytest.mark.parametrize(
+    ("shown", "printed"),
+    [
+        ("delete-namespace-shop-3f9a1c2e   5s", "delete-namespace-shop-12345678  2m10s"),
+        ("until 2 January, then\nlost", "until 26 December,\nthen lost"),
+        ("LAST DEPLOYED: Sat Dec 26 03:10:28 2026", "LAST DEPLOYED: Mon Feb  1 23:00:00 2027"),
+        ("first\n...\nlast", "first\nsecond\nthird\nlast"),
+    ],
+)
+def test_volatile_differences_are_ignored(shown: str, printed: str) -> None:
+    assert difference(shown.splitlines(), printed.splitlines()) == ""
+
+
+@pytest.mark.parametrize(
+    ("shown", "printed"),
+    [("1 volume", "2 volume"), ("created", "created\nWarning: x"), ("", "x"), ("a\n...\nb", "a")],
+)
+def test_other_differences_are_reported(shown: str, printed: str) -> None:
+    assert "the command printed" in difference(shown.splitlines(), printed.splitlines())
+
+
+def test_typed_answers_are_read_from_the_sample() -> None:
+    shown = ["Restore it? [y/N] y", "To approve, type the name of the target: shop", "Done: shop"]
+    assert find_answers(shown) == [("[y/N] ", "y"), ("type the name of the target: ", "shop")]
+
+
+def test_refreshing_replaces_only_the_samples() -> None:
+    old = Page(page("README.md").path, "a\nold\nb\nc\n")
+    changes = [(Sample(2, ("old",)), ["new", "more"]), (Sample(4, ()), ["added"])]
+    assert replace_samples(old, changes) == "a\nnew\nmore\nb\nadded\nc\n"
