@@ -28,7 +28,7 @@ TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test essential test-all test-kind up down logs demo bench docs recording
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test essential test-all test-kind up down logs demo bench docs samples recording
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -150,6 +150,9 @@ logs: venv ## Brings .cluster/logs up to date and lists them
 
 demo: venv ## See it work: an agent is refused, a second human signs; PLAIN=1: without the plugin
 	@$(PY) -m tests.demo
+
+samples: control-plane ## Runs the manual's commands, and writes their real output into its pages
+	REFRESH_SAMPLES=1 CLUSTER=local $(PYTEST) tests/e2e/test_tutorial.py tests/e2e/test_commands.py
 
 recording: venv ## The demo as docs/demo.cast (asciinema plays it) and docs/demo.svg
 	@$(PY) -m tests.demo record
