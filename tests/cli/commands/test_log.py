@@ -34,14 +34,17 @@ def test_what_a_rotation_took_is_said_and_is_no_fault(tmp_path, capsys):
     for options in ([], ["--rotated"]):
         assert verify_command([*options, file]) == 0
         assert capsys.readouterr().out.startswith(
-            "2 records of 1 process: every line is as it was written, and none is missing since the oldest.\n"
+            "2 records of 1 process verified: no record was changed, and none is missing since the oldest.\n"
             "  webhook-a/p1 ends with record 3, and begins with record 2: older ones are not in this log.\n"
         )
 
 
 def test_records_that_were_delivered_again_are_counted(tmp_path, capsys):
     assert verify_command([written(tmp_path, [*lines(), *lines()[:2]])]) == 0
-    assert "\n2 records stand there more than once, unchanged.\n" in capsys.readouterr().out
+    assert (
+        "\n2 records occur more than once. The copies are identical, so this is harmless.\n"
+        in capsys.readouterr().out
+    )
 
 
 @pytest.mark.parametrize(("is_terminal", "words"), [(True, ["100 % read", "\x1b[K"]), (False, [])])
@@ -56,7 +59,7 @@ def test_many_faults_are_counted_and_not_all_shown(tmp_path, capsys):
     assert verify_command([written(tmp_path, [*lines(), *['{"nonsense'] * 50])]) == 1
     err = capsys.readouterr().err
     assert (
-        "30 more are not shown.\nThis log is not as it was written: 50 faults in 54 records.\n"
+        "30 more are not shown.\nVerification failed, because records were changed or are missing: 50 errors in 54 records. "
         in err
     )
     assert err.count("\n") == 22
@@ -150,7 +153,7 @@ class TestShow:
         assert (
             main([*command, written(tmp_path, [decided(), decided()[:40], decided() + "x"])]) == 0
         )
-        assert "Left out: 2 lines that cannot be read" in capsys.readouterr().err
+        assert "Skipped 2 lines that cannot be read" in capsys.readouterr().err
 
     @pytest.mark.parametrize(
         "time",
@@ -212,7 +215,10 @@ class TestAgainstWitnesses:
             json.dumps({"annotations": {"kube-countersign.dev/log": position}}, indent=4)
         )
         assert verify_command(["--against", str(witnesses), written(tmp_path, lines())]) == 0
-        assert "1 of 1 witnesses name a record of this log" in capsys.readouterr().out
+        assert (
+            "1 of 1 witnesses (from --against) refer to a record of this log"
+            in capsys.readouterr().out
+        )
         cut = written(tmp_path, lines()[:2])
         assert verify_command([cut]) == 0, "by itself it shows nothing"
         assert verify_command(["--against", str(witnesses), cut]) == 1
@@ -238,7 +244,7 @@ class TestAgainstWitnesses:
         monkeypatch.chdir(tmp_path)
         Path("w.yaml").write_text("a: b")
         assert verify_command(["--against", "w.yaml", written(tmp_path, lines())]) == 2
-        assert capsys.readouterr().err.startswith("w.yaml names no record of a decision log.")
+        assert capsys.readouterr().err.startswith("w.yaml refers to no record of a decision log.")
         assert (
             verify_command(["--against", str(tmp_path / "absent"), written(tmp_path, lines())]) == 2
         )

@@ -8,11 +8,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Self
 
+from countersign.api import sentences
 from countersign.api.names import MANUAL
+from countersign.api.status import read_bypasses
+from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
 from countersign.cli.terminal import Terminal, red, yellow
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.owner import OWNER
 from countersign.rbac.access_review import PATH, parse_answer, render_review
 from countersign.rbac.assess import OpenBypass, PostureTerms, assess, bearers
@@ -68,7 +71,7 @@ class AgentAccess:
 
     cluster: Cluster
     identities: Mapping[str, AgentIdentity]
-    reported: Mapping[str, Sequence[str]]
+    reported: Mapping[str, Sequence[ReportedBypass]]
     """The bypasses in each identity's status."""
     rbac: Rbac | None
     terms: PostureTerms
@@ -93,7 +96,7 @@ class AgentAccess:
         return cls(
             cluster,
             identities,
-            {name_of(each): items(each, "status", "bypasses") for each in documents},
+            {name_of(each): read_bypasses(mapping(each, "status")) for each in documents},
             None if None in lists else rbac,
             PostureTerms(namespace, jailed=jailed),
         )
@@ -107,13 +110,13 @@ class AgentAccess:
                 terminal.say(red(f"{name} CAN BYPASS THE SUSPENSION. "), sentence)
             if self.rbac and assess(self.identities[name], self.rbac, self.terms).borrowed:
                 terminal.say(
-                    yellow(f"{name} has the permissions of whoever logs in. "),
-                    f"If that person may impersonate or write admission policies, it can bypass the suspension: {MANUAL}suspend.md#limits",
+                    yellow(f"{name} uses the permissions of the person who runs it. "),
+                    f"If that person may impersonate or write admission policies, it can bypass the suspension. To be sure, revoke its credentials: {MANUAL}suspend.md#limits",
                 )
         if names and self.rbac is None:
             terminal.say(
                 red("NOT CHECKED: "),
-                "roles and bindings cannot be listed, so an agent may be able to impersonate or to write admission policies.",
+                "roles and bindings cannot be listed, so an agent may be able to impersonate or to write admission policies. Ask a cluster administrator to run the same command.",
             )
             return False
         return is_closed
@@ -125,12 +128,11 @@ class AgentAccess:
             each.bypass.name: each.sentence for each in by_rbac if self._is_allowed(identity, each)
         }
         # Only the operator has asked a cloud's own authorizer.
-        for sentence in self.reported[name]:
-            bypass = sentence.partition(" ")[0]
-            if bypass in (IMPERSONATES, WRITES_POLICIES) and (
-                self.rbac is None or "another authorizer than RBAC" in sentence
+        for bypass in self.reported[name]:
+            if bypass.name in (IMPERSONATES, WRITES_POLICIES) and (
+                self.rbac is None or not bypass.is_granted_by_rbac
             ):
-                found.setdefault(bypass, sentence)
+                found.setdefault(bypass.name, sentences.render_bypass(bypass))
         return list(found.values())
 
     def _is_allowed(self, identity: AgentIdentity, opening: OpenBypass) -> bool:
@@ -151,21 +153,23 @@ class AgentAccess:
         for name in names:
             if self.rbac is None:
                 terminal.say(
-                    f"To stop {name} now, delete its role bindings. You may not list them."
+                    f"To stop {name} now, ask a cluster administrator to delete its role bindings. You do not have permission to list them."
                 )
                 continue
             bindings = write_bindings(self.identities[name], self.rbac)
             if bindings.own:
-                terminal.say(f"To stop {name} now, save and delete its bindings:")
+                terminal.say(
+                    f"To stop {name} now, save a copy of its role bindings, then delete them:"
+                )
                 terminal.say("\n".join(f"  {_delete_command(each)}" for each in bindings.own))
             if bindings.shared:
                 terminal.say(
-                    f"These bindings let {name} write, and others too. Remove it from them:"
+                    f"These role bindings give write access to {name} and to other subjects. Remove only the agent from their subjects:"
                 )
                 terminal.say("\n".join(f"  {each}" for each in bindings.shared))
             if not bindings.own and not bindings.shared:
                 terminal.say(
-                    f"No binding that lets {name} write names it. If it has a person's or a cloud's permissions, revoke its credentials."
+                    f"No role binding gives {name} write access by name. If it gets its permissions from a person or a cloud provider, revoke its credentials."
                 )
 
 
