@@ -24,6 +24,7 @@ root_doc = "docs/README"
 
 extensions = ["myst_parser", "sphinx_copybutton"]
 myst_heading_anchors = 6  # as GitHub makes them
+myst_enable_extensions = ["html_image"]  # GitHub sizes an image only by <img width>
 suppress_warnings = ["toc.not_included"]  # `_unlisted` says the same, and what to do
 # The copy button takes the commands, without prompts and what they print.
 copybutton_prompt_text = r"[a-z]+\$ "

@@ -42,23 +42,26 @@ def replace_samples(page: Page, changes: Sequence[tuple[Sample, Sequence[str]]])
 
 @dataclass(slots=True)
 class SampleChecker:
-    """Collects the samples of one page that differ from the real output."""
+    """Collects the real output for each sample of one page."""
 
     page: Page
-    _outdated: list[tuple[Sample, list[str]]] = field(default_factory=list)
+    _outputs: list[tuple[Sample, list[str]]] = field(default_factory=list)
 
-    def compare(self, sample: Sample, output: str) -> None:
-        printed = [line.rstrip() for line in output.strip("\n").splitlines()]
-        if difference(sample.lines, printed):
-            self._outdated.append((sample, printed))
+    def add(self, sample: Sample, output: str) -> None:
+        self._outputs.append((sample, [line.rstrip() for line in output.strip("\n").splitlines()]))
 
     def finish(self) -> None:
-        """Fails if a sample is outdated. With REFRESH_SAMPLES, rewrites the page instead."""
-        if os.environ.get("REFRESH_SAMPLES"):
-            self.page.path.write_text(replace_samples(self.page, self._outdated))
-            return
+        """Fails if a sample is outdated.
+
+        With REFRESH_SAMPLES, it replaces all samples of the page instead, so that their generated
+        names agree.
+        """
         faults = [
-            f"{self.page.name}:{sample.line}: {difference(sample.lines, printed)}"
-            for sample, printed in self._outdated
+            f"{self.page.name}:{sample.line}: {fault}"
+            for sample, printed in self._outputs
+            if (fault := difference(sample.lines, printed))
         ]
-        assert not faults, "\n".join([*faults, "If the output is right, run `make samples`."])
+        if faults and os.environ.get("REFRESH_SAMPLES"):
+            self.page.path.write_text(replace_samples(self.page, self._outputs))
+        else:
+            assert not faults, "\n".join([*faults, "If the output is right, run `make samples`."])

@@ -65,7 +65,7 @@ def play_page(cluster, page, folder):
             f"{page.name}:{command.line}: exit code {ran.code}\n{ran.text}"
         )
         sample = Sample(command.line + len(command.text.splitlines()), command.shown)
-        checker.compare(sample, rename(ran.text, page_names))
+        checker.add(sample, rename(ran.text, page_names))
     checker.finish()
     if namespaces:
         delete = ("delete", "namespace", *namespaces.values(), "--ignore-not-found")

@@ -103,7 +103,7 @@ class Terminal:
         denied = any(part in step.script for part in DENIED)
         assert (ran.code != 0) == denied, f"{step.script}exit code {ran.code}:\n{ran.text}"
         if step.sample:
-            self._checker.compare(step.sample, ran.text)
+            self._checker.add(step.sample, ran.text)
         for line in step.script.splitlines(keepends=True):
             if line.startswith("cd "):
                 self._change_folder = line
