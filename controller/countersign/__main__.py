@@ -31,6 +31,8 @@ _COMMANDS: Final = {
     "suspend": "countersign.cli.commands.suspend:suspend_command",
     "resume": "countersign.cli.commands.resume:resume_command",
     "log": "countersign.cli.commands.log:log_command",
+    "version": "countersign.cli.commands.version:version_command",
+    "completion": "countersign.cli.commands.completion_scripts:completion_command",
     "selftest": "countersign.app.selftest:selftest_command",
     "webhook": "countersign.app.commands:webhook_command",
     "operator": "countersign.app.commands:operator_command",
@@ -50,45 +52,50 @@ _NAMES: Final = tuple(dict.fromkeys(name.partition(" ")[0] for name in _COMMANDS
 """The first word of each command."""
 
 _USAGE: Final = """\
-{program}: no AI agent deletes an environment until a second human has signed for it.
+{program}: no AI agent deletes an environment until a second human has approved it.
 
-Reviewers:
-  {program}                    list the change requests that wait for signatures
-  {program} show NAME          show what a change request is about
-  {program} approve NAME       read a change request, and sign that it may happen
-  {program} reject NAME        sign that it must not
-  {program} page               look at all of it in your browser
+Usage: {program} COMMAND [FLAGS]
 
-Everybody, where people confirm their own changes:
-  {program} delete KIND NAME   delete as kubectl does, and touch your key
-  {program} confirm NAME       touch your key for another change of yours
+Review change requests:
+  list               list the change requests that wait for approval (the default command)
+  show NAME          show what a change request would do
+  approve NAME       review a change request, and approve it with your SSH key
+  reject NAME        reject a change request
 
-People who run agents:
-  {program} autorun AGENT      make your coding tools log in as an agent, from now on
-  {program} run AGENT -- CMD   start a coding agent under its own identity, not under yours
-  {program} kubeconfig AGENT   print a kubeconfig for an agent
-  {program} wait NAME -- CMD   wait until people have signed, then send the refused command once
-  {program} withdraw NAME      end a change request that you or your agent no longer want
-  {program} cloud NAME -- CMD  run Terraform or another command with a signed login to a cloud
+Confirm your own changes, in environments that ask for it:
+  delete KIND NAME   run kubectl delete, and confirm it by touching your security key
+  confirm NAME       confirm another change of yours by touching your security key
 
-Platform teams:
-  {program} add                register a reviewer with their keys, an agent, or an account that a cloud trusts
-  {program} protect            say how many people must sign for a namespace
-  {program} doctor             check whether protection is in force, and which problems are open
-  {program} suspend AGENT      stop an agent: the API server denies all its writes
-  {program} resume AGENT       let a suspended agent write again
-  {program} changes            list what agents deleted, changed and made
-  {program} undo NAME          take an agent's changes back, or bring back what people signed away
-  {program} discard NAME       delete the data that is kept for an undo
-  {program} report             count what was held, and how long people took to sign
-  {program} log                read a decision log, or check its hash chain
-  {program} posture            tell which bypasses the agents' roles and bindings leave open
-  {program} selftest           test whether an agent's deletion is refused (helm test runs it)
+Run agents:
+  autorun AGENT      make your coding tools always authenticate as an agent
+  run AGENT -- CMD   start a program with an agent's identity instead of yours
+  kubeconfig AGENT   print a kubeconfig with a short-lived token for an agent
+  wait NAME -- CMD   wait for approval, then run the denied command once
+  withdraw NAME      withdraw a change request that you or your agent no longer need
+  cloud NAME -- CMD  request approval for cloud credentials, then run a command with them
 
-  {program} COMMAND --help     explain a command, with examples
-  {program} --version          print the version
+Respond to an incident:
+  suspend AGENT      deny all writes of an agent
+  resume AGENT       allow a suspended agent to write again
+  changes            list what agents created, changed and deleted
+  undo NAME          revert an agent's changes, or restore what was deleted with approval
 
-In the cluster's pods: countersign webhook, countersign operator, countersign serve-page. In agents' kubeconfigs: countersign agent-login.
+Administer Countersign:
+  add                register a reviewer, an agent or a cloud account
+  protect            set how many approvals a namespace requires, and from whom
+  doctor             verify that protection is in force, and list open problems
+  posture            show how agents could bypass Countersign with their permissions
+  report             count denials and approvals, and show how long approval took
+  log                read a decision log, or verify its hash chain
+  discard NAME       permanently delete the data that is retained for undo
+  page               open the web UI read-only, through a port-forward to its pod
+
+Other commands:
+  version            print the versions of the plugin and of the cluster's installation
+  completion SHELL   print the completion script for bash, zsh, fish or PowerShell
+
+For a command's flags and examples, run: {program} COMMAND --help
+The chart's pods run webhook, operator, serve-page and selftest. Kubeconfigs run agent-login.
 """
 _UNUSABLE: Final = 2
 _INTERRUPTED: Final = 130
@@ -136,6 +143,8 @@ def _main(arguments: Sequence[str] | None) -> int:
 
         print(version("kubectl-countersign"))
         return 0
+    if given[:1] == ["__complete"]:
+        return _complete(given[1:])
     name = "list" if not given or given[0].startswith("-") else given.pop(0)
     if name not in _NAMES:
         from difflib import get_close_matches  # noqa: PLC0415  # nothing else needs it
@@ -160,16 +169,20 @@ def _main(arguments: Sequence[str] | None) -> int:
 
 def complete() -> int:
     """`kubectl_complete-countersign`, which kubectl runs for its completion."""
+    return _complete(sys.argv[1:])
+
+
+def _complete(words: Sequence[str]) -> int:
     from countersign.app.plugin import complete_words  # noqa: PLC0415  # only this command needs it
 
-    return complete_words(sys.argv[1:], _described())
+    return complete_words(words, _described(), _PARTS, _main)
 
 
 def _described() -> dict[str, str]:
     """The commands for people with their descriptions, taken from the usage text."""
     import re  # noqa: PLC0415  # as above
 
-    return dict(re.findall(r"(?m)^  \{program\} ([a-z]+) .*?  +(.+)$", _USAGE))
+    return dict(re.findall(r"(?m)^  ([a-z]+)\b.*?  +(.+)$", _USAGE))
 
 
 def _run(name: str, arguments: Sequence[str]) -> int:
@@ -187,7 +200,7 @@ def _run(name: str, arguments: Sequence[str]) -> int:
         if (error.name or "").startswith("countersign"):
             raise
         print(
-            f'error: `{name}` needs more packages, such as {error.name}. In the checkout, run: pipx install --force ".[cluster]"',
+            f'error: `{name}` needs packages that the plugin does not include, such as {error.name}. In the checkout, run: pipx install --force ".[cluster]"',
             file=sys.stderr,
         )
         return _UNUSABLE

@@ -1,6 +1,6 @@
 """The plugin's core commands that features extend, each wired with those extensions."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from countersign.app.features import list_completions, list_hooks
 
@@ -20,7 +20,13 @@ def run_command(arguments: Sequence[str]) -> int:
     return run.run_command(arguments, lambda program: any(check(program) for check in checks))
 
 
-def complete_words(words: Sequence[str], commands: Mapping[str, str]) -> int:
+def complete_words(
+    words: Sequence[str],
+    descriptions: Mapping[str, str],
+    subcommands: Mapping[str, Sequence[str]],
+    run: Callable[[Sequence[str]], int],
+) -> int:
     from countersign.cli.commands import completion  # noqa: PLC0415  # as above
 
+    commands = completion.CommandTable(descriptions, subcommands, run)
     return completion.complete_words(words, commands, list_completions())

@@ -3,8 +3,12 @@ kubectl.
 """
 
 import argparse
+import io
 import shlex
-from collections.abc import Sequence
+import shutil
+import textwrap
+from collections.abc import Callable, Sequence
+from contextlib import redirect_stderr, redirect_stdout
 from datetime import datetime, timedelta
 from typing import Final, NoReturn
 
@@ -13,6 +17,7 @@ from countersign.cli.program_name import program
 from countersign.kube.clock import SystemClock
 from countersign.kube.durations import parse_duration
 
+_NARROWEST: Final = 40
 _FLAGS: Final = (
     ("--context", "NAME", "the kubeconfig context to use (default: the current context)"),
     ("--kubeconfig", "FILE", "the kubeconfig file to use"),
@@ -22,19 +27,69 @@ _FLAGS: Final = (
 )
 
 
-def command_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
-    """A parser with kubectl's flags.
+class _ParserExit(SystemExit):
+    def __init__(self, status: int, parser: argparse.ArgumentParser) -> None:
+        super().__init__(status)
+        self.parser = parser
+
+
+class _Parser(argparse.ArgumentParser):
+    """Names itself when it exits, so that `inspect_parser` can find it."""
+
+    def exit(self, status: int = 0, message: str | None = None) -> NoReturn:
+        try:
+            super().exit(status, message)
+        except SystemExit:
+            raise _ParserExit(status, self) from None
+
+
+def inspect_parser(
+    run: Callable[[Sequence[str]], int], command: Sequence[str]
+) -> argparse.ArgumentParser | None:
+    """The parser of a command, found by asking for its help. None if there is no such command."""
+    try:
+        with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
+            run([*command, "--help"])
+    except _ParserExit as stopped:
+        return None if stopped.code else stopped.parser
+    except SystemExit:
+        return None
+    return None
+
+
+def list_actions(parser: argparse.ArgumentParser) -> Sequence[argparse.Action]:
+    return parser._actions  # noqa: SLF001  # argparse has no public way to list a parser's arguments
+
+
+def plain_parser(
+    name: str, description: str, examples: str = "", *, add_help: bool = True
+) -> argparse.ArgumentParser:
+    """A parser for a command that does not use the cluster.
 
     `examples`: lines with a command and its purpose; `{program}` stands for the program name that
     people typed.
     """
-    parser = argparse.ArgumentParser(
+    # The formatter leaves the examples as they are, and therefore the description too.
+    width = max(shutil.get_terminal_size().columns - 2, _NARROWEST)
+    wrapped = (
+        textwrap.fill(line, width, break_long_words=False, break_on_hyphens=False)
+        for line in description.splitlines()
+    )
+    return _Parser(
         prog=f"{program()} {name}".strip(),
-        description=description,
+        description="\n".join(wrapped),
         epilog=f"Examples:\n{examples.format(program=program())}" if examples else None,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
+        add_help=add_help,
     )
+
+
+def command_parser(
+    name: str, description: str, examples: str = "", *, add_help: bool = True
+) -> argparse.ArgumentParser:
+    """A `plain_parser` with kubectl's flags."""
+    parser = plain_parser(name, description, examples, add_help=add_help)
     flags = parser.add_argument_group("kubectl's flags")
     for flag, metavar, text in _FLAGS:
         flags.add_argument(

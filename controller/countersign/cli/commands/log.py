@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import BinaryIO, Final, TypeVar
 
 from countersign.api.names import GROUP
-from countersign.cli.arguments import ago
+from countersign.cli.arguments import ago, plain_parser
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.program_name import program
 from countersign.cli.terminal import Terminal
@@ -77,7 +77,8 @@ def say_torn(lines: int) -> None:
 
 
 def _parser(name: str, description: str) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog=f"{program()} log {name}", description=description)
+    parser = plain_parser(f"log {name}", description)
+    parser.allow_abbrev = True  # released versions accept a prefix of a flag
     parser.add_argument(
         "file",
         nargs="?",

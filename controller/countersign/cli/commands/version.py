@@ -1,0 +1,84 @@
+"""`kubectl countersign version`: prints the versions of the plugin and of the installation."""
+
+from collections.abc import Sequence
+from functools import partial
+from importlib.metadata import version
+from typing import Final
+
+from countersign.api.names import GROUP
+from countersign.cli.arguments import command_parser, kubectl_of
+from countersign.cli.kubectl import Cluster, at_once, list_all, list_if_allowed
+from countersign.cli.output import add_output_flag, print_document
+from countersign.cli.terminal import Terminal
+from countersign.kube.document import Json, items, name_of, namespace_of, text
+from countersign.kube.errors import CountersignError
+
+_OURS: Final = "--selector=app.kubernetes.io/part-of=countersign"
+_VERSION_LABEL: Final = "app.kubernetes.io/version"
+_EXAMPLES: Final = """\
+  {program} version             print the versions of the plugin and of the cluster's installation
+  {program} version --client    do not contact the cluster"""
+
+
+def version_command(arguments: Sequence[str]) -> int:
+    """Like `kubectl version`, it prints the client's version even if the cluster cannot be read."""
+    parser = command_parser(
+        "version",
+        "Print the version of this plugin, and the chart version and images of Countersign in the cluster.",
+        _EXAMPLES,
+    )
+    parser.add_argument("--client", action="store_true", help="print only the plugin's version")
+    add_output_flag(parser, "the versions")
+    options = parser.parse_args(arguments)
+    versions: Json = {"clientVersion": version("kubectl-countersign")}
+    try:
+        if not options.client:
+            versions |= _read_server_versions(kubectl_of(options))
+    finally:
+        if options.output:
+            print_document(versions, options.output)
+        else:
+            _show_versions(versions, Terminal())
+    return 0
+
+
+def _read_server_versions(cluster: Cluster) -> Json:
+    """The images are left out for somebody who may not list Deployments.
+
+    The version comes from the chart's ProtectedEnvironments, since every role of the chart may read
+    those and no agent may write them. Raises CountersignError.
+    """
+    environments, bindings, deployments = at_once(
+        partial(list_all, cluster, f"protectedenvironments.{GROUP}", _OURS),
+        partial(
+            list_if_allowed,
+            cluster,
+            "clusterrolebindings",
+            "--field-selector=metadata.name=countersign-operator",
+        ),
+        partial(list_if_allowed, cluster, "deployments.apps", "--all-namespaces", _OURS),
+    )
+    # An agent could give our labels to a Deployment in another namespace.
+    own = {text(each, "namespace") for found in bindings or () for each in items(found, "subjects")}
+    ours = [each for each in deployments or () if namespace_of(each) in own]
+    labelled = (text(each, "metadata", "labels", _VERSION_LABEL) for each in (*ours, *environments))
+    server_version = next(filter(None, labelled), "")
+    if not server_version:
+        raise CountersignError(
+            f"The server's version is unknown: no Deployment or ProtectedEnvironment of Countersign that you may read has the label {_VERSION_LABEL}. "
+            "Ask a cluster administrator to run: helm list --all-namespaces"
+        )
+    images = {
+        name_of(each): text(container, "image")
+        for each in ours
+        for container in items(each, "spec", "template", "spec", "containers")[:1]
+    }
+    return {"serverVersion": server_version, "images": images}
+
+
+def _show_versions(versions: Json, terminal: Terminal) -> None:
+    terminal.say(f"Client Version: {versions['clientVersion']}")
+    if "serverVersion" in versions:
+        terminal.say(f"Server Version: {versions['serverVersion']}")
+    for name, image in versions.get("images", {}).items():
+        terminal.say(f"  {name}: {image}")
