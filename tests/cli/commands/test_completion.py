@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from countersign.__main__ import complete
+from countersign.__main__ import complete, main
 from countersign.features.undo.cli.retained_records import Record
 from tests.support.fake_kubectl import install
 
@@ -26,13 +26,25 @@ def kubectl(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("words", "shown"),
     [
-        (["app"], ["approve\tread a change request, and sign that it may happen", ":4"]),
+        (["app"], ["approve\treview a change request, and approve it with your SSH key", ":4"]),
         (["approve", "--context", "prod", ""], [*NAMES, ":4"]),
         (["approve", "--context=prod", "delete-namespace-p"], [NAMES[0], ":4"]),
         (["reject", "--comment", "no", NAMES[0], "--context=prod", ""], [NAMES[1], ":4"]),
         (["approve", ""], [":4"]),
-        (["approve", "--con"], [":4"]),
-        (["log", ""], [":4"]),
+        (["wait", "--context=prod", "delete-namespace-b"], [NAMES[1], ":4"]),
+        (["wait", "--context=prod", NAMES[0], "--", ""], [":0"]),
+        (["approve", "--context", "--comment", "x", ""], [":4"]),
+        (["log", ""], ["show", "verify", ":4"]),
+        (["log", "verify", ""], [":0"]),
+        (["log", "nonsense", "-"], [":4"]),
+        (["nonsense", "-"], [":4"]),
+        (["doctor", "-o", ""], ["json", "yaml", ":4"]),
+        (["doctor", "--output=y"], ["yaml", ":4"]),
+        (["protect", "shop", "--from", "P"], ["People", ":4"]),
+        (["completion", "z"], ["zsh", ":4"]),
+        (["reject", "--context=prod", "--comment", ""], [":4"]),
+        (["undo", "--yes", "--exc"], ["--except\tskip this object (repeatable)", ":4"]),
+        (["kubeconfig", "--dur"], ["--duration\thow long the token is valid (default: 1h)", ":4"]),
         (["approve", "--key", "~/"], [":0"]),
     ],
 )
@@ -40,6 +52,22 @@ def test_what_is_offered(words, shown, monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", ["kubectl_complete-countersign", *words])
     assert complete() == 0
     assert capsys.readouterr().out.splitlines() == shown
+
+
+def suggest(words, capsys):
+    assert main(["__complete", *words]) == 0
+    out, err = capsys.readouterr()
+    assert not err
+    return [line.partition("\t")[0] for line in out.splitlines()[:-1]]
+
+
+def test_every_suggested_command_completes_its_flags(capsys):
+    paths = [[]]
+    for name in suggest([""], capsys):
+        subcommands = suggest([name, ""], capsys) if name in ("add", "log") else []
+        paths += [[name, each] for each in subcommands] or [[name]]
+    assert ["add", "cloud-account"] in paths
+    assert [path for path in paths if "--help" not in suggest([*path, "--"], capsys)] == []
 
 
 def test_names_of_what_can_come_back(monkeypatch, capsys):
