@@ -9,9 +9,10 @@ from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.api.usernames import folded
+from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.kubectl import Cluster, list_all, list_if_allowed
 from countersign.cli.terminal import Terminal, yellow
-from countersign.kube.document import JsonObject, full_name_of, items, name_of, text
+from countersign.kube.document import JsonObject, full_name_of
 from countersign.kube.words import listed
 
 _ALIKE: Final = 0.8
@@ -56,12 +57,7 @@ def warn_of_absent_accounts(
 
 
 def _accounts_of(identity: JsonObject) -> list[str]:
-    subjects = [
-        each
-        for each in items(identity, "spec", "subjects")
-        if text(each, "kind") == "ServiceAccount"
-    ]
-    return [f"{text(each, 'namespace')}/{text(each, 'name')}" for each in subjects]
+    return [f"{each.namespace}/{each.name}" for each in read_agent(identity).service_accounts]
 
 
 def _exists(name: str, accounts: Collection[str]) -> bool:
@@ -83,15 +79,11 @@ def warn_of_strangers(
     If the name is misspelt, the real sponsor could sign for their own agent.
     """
     reviewers = list_all(cluster, f"reviewers.{GROUP}")
-    known = [
-        folded(name)
-        for each in reviewers
-        for name in (name_of(each), *items(each, "spec", "usernames"))
-    ]
+    known = [folded(name) for each in reviewers for name in read_reviewer(each).aliases]
     strangers = [
         name
         for each in identities
-        for name in items(each, "spec", "sponsors")
+        for name in read_agent(each).sponsors
         if folded(name) not in known
     ]
     if strangers:

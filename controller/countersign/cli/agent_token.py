@@ -12,10 +12,11 @@ from shlex import quote
 from typing import Final
 
 from countersign.api.names import GROUP
+from countersign.api.views import read_agent
 from countersign.cli.agent_setup import AGENTS_NAMESPACE
 from countersign.cli.kubectl import Cluster, KubectlError, username_of
 from countersign.cli.program_name import program
-from countersign.kube.document import Json, JsonObject, items, text
+from countersign.kube.document import Json, JsonObject, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 
@@ -64,9 +65,9 @@ def account_in(identity: JsonObject) -> Account | None:
 
     None if it names no single ServiceAccount.
     """
-    for subject in items(identity, "spec", "subjects"):
-        if text(subject, "kind") == "ServiceAccount" and text(subject, "name") != "*":
-            return Account(text(subject, "namespace"), text(subject, "name"))
+    for subject in read_agent(identity).service_accounts:
+        if subject.name != "*":
+            return Account(subject.namespace, subject.name)
     return None
 
 

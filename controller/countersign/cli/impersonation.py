@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from countersign.api.names import MANUAL
+from countersign.api.views import read_agent
 from countersign.cli.agent_token import account_in
 from countersign.cli.current_context import current_context
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
@@ -27,15 +28,8 @@ def why_not_held(cluster: Cluster, identity: JsonObject, namespace: str) -> str:
                 return f"This agent can bypass Countersign: its credentials may impersonate other users (kubectl --as), who are not treated as agents. {remedy}"
         except KubectlError as error:
             return f"Could not check whether the agent's credentials may impersonate other users, which would bypass Countersign. Check it with `kubectl auth can-i impersonate users`. Error: {error}"
-    held = next(
-        (each for each in items(identity, "status", "conditions") if text(each, "type") == "Held"),
-        None,
-    )
-    return (
-        f"This agent can bypass Countersign: {text(held, 'message')}"
-        if text(held, "status") == "False"
-        else ""
-    )
+    held = read_agent(identity).conditions.get("Held")
+    return f"This agent can bypass Countersign: {held.message}" if held.status == "False" else ""
 
 
 def _may_impersonate(cluster: Cluster, namespace: str) -> bool:

@@ -24,7 +24,7 @@ from urllib.request import (
 )
 
 from countersign.cli.saved_keys import MOST_BYTES, key_lines
-from countersign.kube.document import JsonObject, items, text
+from countersign.kube.document import JsonObject, text
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
@@ -124,9 +124,9 @@ def divided(
     return kept, [each for each in registered if each not in kept]
 
 
-def passkeys_of(reviewer: JsonObject, field: str) -> list[JsonObject]:
-    """The entries of this field of the spec that a browser made."""
-    return [key for key in items(reviewer, "spec", field) if _site(text(key, "publicKey"))]
+def passkeys_of(keys: Sequence[JsonObject]) -> list[JsonObject]:
+    """Those of a Reviewer's keys that a browser created."""
+    return [key for key in keys if _site(text(key, "publicKey"))]
 
 
 def _site(public_key: str) -> str:

@@ -10,10 +10,11 @@ from typing import Final
 from countersign.api.names import API_ROOT, GROUP, MANUAL
 from countersign.api.suspension import describe, is_suspended, is_suspension_enforced
 from countersign.api.types import Suspension
+from countersign.api.views import read_agent
 from countersign.cli.commands.doctor_setup import NAMED, Finding, State
 from countersign.cli.kubectl import NOT_INSTALLED, Cluster, KubectlError
 from countersign.cli.program_name import program
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
+from countersign.kube.document import JsonObject, items, mapping, name_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.kube.words import listed
@@ -54,10 +55,7 @@ def unknown_agent(name: str, known: Sequence[str]) -> CountersignError:
 
 def suspension_of(identity: JsonObject) -> Suspension:
     """Of an identity that has one in its status."""
-    fields = (
-        text(identity, "status", "suspension", key) for key in ("id", "by", "since", "reason")
-    )
-    number, by, since, reason = fields
+    number, by, since, reason = read_agent(identity).suspension
     return Suspension(number, by, parse_time(since), reason)
 
 
@@ -102,9 +100,8 @@ def active_agent_hints(cluster: Cluster, by: str) -> list[str]:
 
 
 def _usernames(identity: JsonObject) -> Iterator[str]:
-    for subject in items(identity, "spec", "subjects"):
-        name, namespace = text(subject, "name"), text(subject, "namespace")
+    for kind, namespace, name in read_agent(identity).subjects:
         if namespace:
             yield f"system:serviceaccount:{namespace}:{name}"
-        elif text(subject, "kind") == "User":
+        elif kind == "User":
             yield name.casefold()

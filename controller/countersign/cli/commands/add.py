@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from countersign.api.names import API_VERSION, RBAC
 from countersign.api.usernames import folded
+from countersign.api.views import read_reviewer
 from countersign.cli.apply import add_flags, is_dry_run, submit, united_keys
 from countersign.cli.arguments import command_parser, duration, kubectl_of
 from countersign.cli.kubectl import Cluster, list_all
@@ -14,7 +15,7 @@ from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import reviewer_name
 from countersign.cli.terminal import Terminal, dim, yellow
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
+from countersign.kube.document import Json, JsonObject, mapping, name_of, text
 from countersign.kube.errors import CountersignError
 
 if TYPE_CHECKING:
@@ -119,7 +120,11 @@ def renewed(name: str, live: JsonObject, expiry: "Expiry") -> Json:
     """The Reviewer's passkeys with a later end. Raises CountersignError if there are none."""
     from countersign.cli.public_keys import passkeys_of  # noqa: PLC0415  # as above
 
-    passkeys = {field: passkeys_of(live, field) for field in ("keys", "confirmingKeys")}
+    reviewer = read_reviewer(live)
+    passkeys = {
+        "keys": passkeys_of(reviewer.keys),
+        "confirmingKeys": passkeys_of(reviewer.confirming_keys),
+    }
     if not any(passkeys.values()):
         raise CountersignError(
             f"{name} has no passkey. To register one, copy the public key that the web UI shows, and run: {program()} add reviewer {name} --keys 'KEY'"
@@ -170,13 +175,15 @@ def reviewer_documents(
                 f"The Reviewer object will be named {short}. To choose another name, run: {program()} add reviewer NAME --username {name}"
             )
         )
-    known = (name_of(live), *items(live, "spec", "usernames"))
-    names = list(usernames) or ([] if name in known else [name])
-    field = "confirmingKeys" if confirming else "keys"
+    reviewer = read_reviewer(live)
+    names = list(usernames) or ([] if name in reviewer.aliases else [name])
+    field, keys = (
+        ("confirmingKeys", reviewer.confirming_keys) if confirming else ("keys", reviewer.keys)
+    )
     spec = {
         "usernames": names,
         "teams": list(teams),
-        field: entries(_found(source, notes), items(live, "spec", field), expiry),
+        field: entries(_found(source, notes), keys, expiry),
     }
     documents: list[JsonObject] = [
         _reviewer(short, **{name: value for name, value in spec.items() if value})
@@ -209,7 +216,7 @@ def with_other_keys(
     _check_person(name, live)
     short = name_of(live)
     found = _found(source, notes)
-    kept, removed = divided(items(live, "spec", "keys"), found)
+    kept, removed = divided(read_reviewer(live).keys, found)
     for key in removed:
         notes.say(yellow("Removes: "), f"{fingerprint(key)} {text(key, 'name')}")
     if removed:
@@ -233,7 +240,7 @@ def _check_person(name: str, live: JsonObject) -> None:
 
 
 def _is_username(name: str, reviewer: JsonObject) -> bool:
-    return folded(name) in map(folded, items(reviewer, "spec", "usernames"))
+    return folded(name) in map(folded, read_reviewer(reviewer).usernames)
 
 
 def _found(source: str, notes: Terminal) -> Sequence["FoundKey"]:

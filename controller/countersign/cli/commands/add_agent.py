@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.agent_setup import (
     AGENT_ROLE,
     agent_documents,
@@ -25,7 +26,7 @@ from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import agent_name, namespace_name
 from countersign.cli.saved_keys import key_lines
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import JsonObject, items, name_of
+from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
@@ -148,7 +149,7 @@ def new_sponsors(cluster: Cluster, agent: str, sponsors: Sequence[str]) -> list[
     [identity] = (
         each for each in agent_documents(agent, sponsors) if each["kind"] == "AgentIdentity"
     )
-    known = logins_of(cluster, items(existing(cluster, identity), "spec", "sponsors"))
+    known = logins_of(cluster, read_agent(existing(cluster, identity)).sponsors)
     return [each for each in sponsors if not known or not {*logins_of(cluster, [each])} <= {*known}]
 
 
@@ -156,9 +157,7 @@ def logins_of(cluster: Cluster, sponsors: Sequence[str]) -> list[str]:
     """The usernames of the sponsors, since RBAC does not know Reviewers. Raises KubectlError."""
     if not sponsors:
         return []
-    known = {
-        name_of(each): items(each, "spec", "usernames") for each in list_all(cluster, REVIEWERS)
-    }
+    known = {each.name: each.usernames for each in map(read_reviewer, list_all(cluster, REVIEWERS))}
     return [username for sponsor in sponsors for username in known.get(sponsor) or [sponsor]]
 
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.outcomes import Outcome, ReviewerVerdict
+from countersign.api.views import read_reviewer
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.approve import sign_all
 from countersign.cli.commands.signing import check_own
@@ -19,7 +20,7 @@ from countersign.cli.ssh import data_of, own_keys
 from countersign.cli.terminal import Terminal
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import message_of, outcome_of, reviewer_of
 
@@ -100,7 +101,7 @@ def confirm(
 ) -> int:
     """By a key at this machine, else by a passkey on the page. Raises CountersignError."""
     reviewer, here = at_once(lambda: _me(cluster), own_keys)
-    keys = items(reviewer, "spec", "confirmingKeys")
+    keys = read_reviewer(reviewer).confirming_keys
     if not keys:
         raise CountersignError(
             "You have no security key registered for confirming your own changes. Ask a cluster administrator to register one, which a second person must then approve:\n"

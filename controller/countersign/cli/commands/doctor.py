@@ -12,7 +12,7 @@ from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
-from countersign.api.status import read_bypasses
+from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
 from countersign.cli.accounts import absent_accounts, names_of
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.doctor_labels import check_labelling
@@ -48,7 +48,6 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,
     items,
-    mapping,
     name_of,
     namespace_of,
     text,
@@ -165,6 +164,7 @@ def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()
     people = check_people([each for each in environments if name_of(each) not in empty])
     ours = [each for each in deployments or () if namespace_of(each) == own_namespace]
     proof = _proof(cluster, environments, identities, namespaces or (), avoid, own_namespace)
+    agents = list(map(read_agent, identities))
     objects = ClusterObjects(
         own_namespace, environments, identities, namespaces or (), service_accounts or ()
     )
@@ -180,13 +180,13 @@ def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()
         *check_accounts(absent, accounts),
         *check_operator(None if bindings is None else leases, own_namespace, now),
         *check_pods(ours, own_namespace),
-        *_conditions(environments, "environment"),
+        *_conditions(list(map(read_environment, environments)), "environment"),
         *check_empty(sorted(empty - {_CHARTS_OWN})),
         *check_protect(environments),
         *check_owners(namespaces or (), ours),
-        *_conditions(identities, "agent"),
+        *_conditions(agents, "agent"),
         *check_suspensions(identities),
-        *_bypasses(identities),
+        *_bypasses(agents),
         *_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
@@ -264,30 +264,26 @@ def _is_registered(cluster: Cluster) -> bool:
     return True
 
 
-def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]:
+def _conditions(objects: Sequence[AgentView | EnvironmentView], called: str) -> Iterator[Finding]:
     """The operator's conditions of environments or agents.
 
     Objects with the same message share one finding.
     """
     said: dict[Finding, list[str]] = {}
     for each in objects:
-        name = name_of(each)
-        if not _REPORTED[called] <= _reported(each).keys():
+        name = each.name
+        if not _REPORTED[called] <= each.conditions.current.keys():
             unknown = "The operator has not checked it yet."
             said.setdefault(Finding(State.CHECK, unknown, _AGAIN, bypass=True), []).append(name)
-        for condition in items(each, "status", "conditions"):
-            kind, status, message = (text(condition, key) for key in ("type", "status", "message"))
+        for kind, (status, reason, message, _) in each.conditions.by_type.items():
             if kind == HISTORY_WRITABLE:
                 continue  # `check_store` reports this
-            if (
-                status == ("False" if kind in _GOOD_IF_FALSE else "True")
-                and text(condition, "reason") != "Announced"
-            ):
+            if status == ("False" if kind in _GOOD_IF_FALSE else "True") and reason != "Announced":
                 finding = Finding(State.OK, message)
             elif kind in ("Held", "Suspended") and status == "False":
                 continue  # `_bypasses` and `check_suspensions` report these, with remedies
             else:
-                remedy = _REMEDIES.get(text(condition, "reason")) or _REMEDIES.get(kind, "")
+                remedy = _REMEDIES.get(reason) or _REMEDIES.get(kind, "")
                 finding = Finding(
                     State.FAILED if kind == "InForce" else State.CHECK,
                     message,
@@ -295,7 +291,7 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
                     bypass=kind == "Held",
                 )
             said.setdefault(finding, []).append(name)
-        if text(each, "spec", "mode") == "Audit":
+        if isinstance(each, EnvironmentView) and each.is_audit:
             audit = Finding(
                 State.CHECK,
                 "It is in Audit mode, so changes that would require approval are recorded and allowed.",
@@ -307,18 +303,7 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
             yield replace(finding, message=f"{called} {listed(names, NAMED)}: {finding.message}")
 
 
-def _reported(each: JsonObject) -> dict[str, str]:
-    """The status of each condition, without conditions about an older version of the object."""
-    generation = mapping(each, "metadata").get("generation")
-    current = [
-        found
-        for found in items(each, "status", "conditions")
-        if found.get("observedGeneration") == generation
-    ]
-    return {text(condition, "type"): text(condition, "status") for condition in current}
-
-
-def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
+def _bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
     """Direct bypasses need a person's attention.
 
     Indirect ones are normal: the chart's own role for agents has some.
@@ -326,11 +311,11 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
     direct: dict[tuple[str, str], list[str]] = {}
     indirect: dict[str, None] = {}  # a dict, so that the gravest stay first
     for identity in identities:
-        for bypass in read_bypasses(mapping(identity, "status")):
+        for bypass in identity.bypasses:
             if bypass.name in _INDIRECT:
                 indirect[bypass.name] = None
             else:
-                direct.setdefault((bypass.description, bypass.remedy), []).append(name_of(identity))
+                direct.setdefault((bypass.description, bypass.remedy), []).append(identity.name)
     for (said, remedy), names in direct.items():
         yield Finding(
             State.CHECK,
@@ -338,7 +323,8 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
             remedy,
             bypass=True,
         )
-    if identities and all(_reported(identity).get("Held") == "True" for identity in identities):
+    held = [identity.conditions.current.get("Held") for identity in identities]
+    if held and all(each and each.status == "True" for each in held):
         more = (
             f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
             if indirect
@@ -351,7 +337,7 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
 
 def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
     default = next((each for each in environments if name_of(each) == DEFAULT_ENVIRONMENT), {})
-    if stronger := tuple(map(str, items(default, "status", "strongerAccounts"))):
+    if stronger := read_environment(default).privileged_accounts:
         said = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
         yield Finding(State.CHECK, said, remedy, stronger)

@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.api.names import GROUP, MANUAL
+from countersign.api.views import EnvironmentView, read_environment
 from countersign.kube.document import (
     JsonObject,
     full_name_of,
@@ -62,7 +63,7 @@ WorkstationCheck = Callable[[], Iterable[Finding]]
 def check_people(environments: Sequence[JsonObject]) -> Finding:
     """Most coding agents use the login of the person who started them."""
     if holding := _holding_people(environments):
-        where = listed([name_of(each) for each in holding], NAMED)
+        where = listed([each.name for each in holding], NAMED)
         return Finding(
             State.OK,
             f"People, and AI agents that use a person's credentials, are configured to need approval too (not verified by a dry run): environment {where}.",
@@ -76,12 +77,9 @@ def check_people(environments: Sequence[JsonObject]) -> Finding:
     )
 
 
-def _holding_people(environments: Iterable[JsonObject]) -> list[JsonObject]:
-    return [
-        each
-        for each in environments
-        if text(each, "spec", "protectFrom") != "Agents" and text(each, "spec", "mode") != "Audit"
-    ]
+def _holding_people(environments: Iterable[JsonObject]) -> list[EnvironmentView]:
+    views = map(read_environment, environments)
+    return [each for each in views if each.protect_from != "Agents" and not each.is_audit]
 
 
 def check_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
@@ -91,14 +89,11 @@ def check_protect(environments: Iterable[JsonObject]) -> Iterator[Finding]:
     """
     lines = []
     for each in _holding_people(environments):
-        if not text(each, "spec", "protect"):
-            name = name_of(each)
-            is_charts = (
-                text(each, "metadata", "labels", "app.kubernetes.io/part-of") == "countersign"
-            )
+        if not each.protect:
+            name = each.name
             patch = f"""kubectl patch protectedenvironments.{GROUP} {name} --type=merge -p '{{"spec":{{"protect":"Data"}}}}'"""
             lines.append(
-                f"{name}: {'upgrade the chart with --set default.protect=Data' if is_charts else patch}"
+                f"{name}: {'upgrade the chart with --set default.protect=Data' if each.is_from_chart else patch}"
             )
     if lines:
         said = "These environments have no spec.protect, so people also need approval to delete workloads or scale them to zero. If you want to protect only data, make this change (it requires approval):"

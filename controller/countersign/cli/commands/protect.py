@@ -6,6 +6,7 @@ from typing import Final
 
 from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP
 from countersign.api.types import ProtectFrom
+from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.apply import add_flags, existing, is_dry_run, submit
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, list_all
@@ -13,7 +14,7 @@ from countersign.cli.program_name import program
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import namespace_name
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import Json, JsonObject, items, mapping, name_of, text
+from countersign.kube.document import Json, JsonObject, mapping, name_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
 
@@ -165,7 +166,7 @@ def environment(
     if (
         confirm
         and not protect_from
-        and text(old, "spec", "protectFrom") in ("", ProtectFrom.AGENTS)
+        and read_environment(old).protect_from in ("", ProtectFrom.AGENTS)
     ):
         protect_from = ProtectFrom.PEOPLE.value
     name = f"namespace-{namespace}" if _TAKEN.fullmatch(namespace) else namespace
@@ -202,17 +203,13 @@ def live(cluster: Cluster, namespace: str, labels: Mapping[str, str] | None = No
         cluster.read("get", "namespaces", namespace)
     wanted = environment(namespace, labels=labels)
     found = existing(cluster, wanted)
-    if found and _labels_of(found) != _labels_of(wanted):
+    if found and read_environment(found).match_labels != read_environment(wanted).match_labels:
         name = name_of(found)
         raise CountersignError(
             f"ProtectedEnvironment {name} already exists and selects other namespaces. "
             f"{'Choose another name, or change it' if labels else 'Change it'}: kubectl edit protectedenvironments.{GROUP} {name}"
         )
     return found
-
-
-def _labels_of(document: JsonObject) -> JsonObject:
-    return mapping(document, "spec", "namespaces", "selector", "matchLabels")
 
 
 def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) -> Iterator[str]:
@@ -237,16 +234,11 @@ def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) 
 
 def check(cluster: Cluster, document: JsonObject) -> None:
     """Raises CountersignError if too few people could sign."""
-    required, teams = (
-        document["spec"]["approvals"]["required"],
-        items(document, "spec", "approvals", "teams"),
-    )
-    people = list_all(cluster, REVIEWERS)
+    wanted = read_environment(document)
+    required, teams = wanted.required_approvals, wanted.teams
+    people = list(map(read_reviewer, list_all(cluster, REVIEWERS)))
     able = [
-        name_of(each)
-        for each in people
-        if items(each, "spec", "keys")
-        and (not teams or set(teams) & set(items(each, "spec", "teams")))
+        each.name for each in people if each.keys and (not teams or set(teams) & set(each.teams))
     ]
     # One person asks to register another Reviewer, and so cannot sign for it.
     spare = 1 if len(able) == len(people) else 0

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from countersign.api.digests import sha256
 from countersign.api.names import GROUP
+from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.arguments import ago, command_parser, kubectl_of
 from countersign.cli.commands.log import read_log, say, say_torn
 from countersign.cli.kubectl import Cluster, at_once, list_all
@@ -207,7 +208,7 @@ def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], li
         lambda: cluster.read("get", f"protectedenvironments.{GROUP}"),
     )
     missing = ["Denials that cannot be approved"]
-    if any(text(each, "spec", "mode") == "Audit" for each in items(environments, "items")):
+    if any(read_environment(each).is_audit for each in items(environments, "items")):
         missing.append("Changes that Audit mode allowed")
     if since < SystemClock().now() - _KEPT:
         missing.append("Requests that ended longer ago than the Helm value keepEnded (default: 7d)")
@@ -316,13 +317,8 @@ def _without_key(rows: Iterable[Row], cluster: Cluster) -> list[str]:
 
     Raises KubectlError.
     """
-    reviewers = list_all(cluster, f"reviewers.{GROUP}")
-    able = {
-        username
-        for each in reviewers
-        if items(each, "spec", "confirmingKeys")
-        for username in items(each, "spec", "usernames")
-    }
+    reviewers = map(read_reviewer, list_all(cluster, f"reviewers.{GROUP}"))
+    able = {username for each in reviewers if each.confirming_keys for username in each.usernames}
     people = {row.requester for row in rows if not names_a_machine(row.requester)}
     agents = {name_of(each) for each in list_all(cluster, f"agentidentities.{GROUP}")}
     return sorted(people - able - agents)

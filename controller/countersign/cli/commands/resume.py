@@ -10,6 +10,7 @@ from json import dumps
 from typing import Final
 
 from countersign.api.suspension import ANNOTATION_RESUMED, is_suspended
+from countersign.api.views import read_agent
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
 from countersign.cli.suspended_agents import (
@@ -22,7 +23,7 @@ from countersign.cli.suspended_agents import (
 from countersign.cli.terminal import Terminal, complain
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
 
@@ -83,7 +84,7 @@ def resume(
 
 
 def _id(identity: JsonObject | None) -> str:
-    return text(identity, "status", "suspension", "id")
+    return read_agent(identity).suspension.id
 
 
 def _end(cluster: Cluster, name: str, identity: JsonObject) -> KubectlError | None:

@@ -13,6 +13,7 @@ from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.api.usernames import folded
+from countersign.api.views import read_agent, read_reviewer
 from countersign.cli import child_process
 from countersign.cli.agent_kubeconfig import Login, kubeconfig_with_token, private_folder
 from countersign.cli.agent_setup import agent_documents
@@ -32,7 +33,7 @@ from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import agent_name
 from countersign.cli.terminal import Part, Terminal, bold, dim, yellow
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, name_of
+from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import reviewer_of
 
@@ -225,7 +226,7 @@ def log_in(own: Login, cluster: Cluster, agent: str, namespace: str) -> Iterator
         yield yellow(warning)
     if not _is_sponsor(cluster, identity):
         yield yellow(
-            f"Its sponsor is {' and '.join(items(identity, 'spec', 'sponsors'))}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {program()} add agent {agent} --sponsor YOUR_USERNAME"
+            f"Its sponsor is {' and '.join(read_agent(identity).sponsors)}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {program()} add agent {agent} --sponsor YOUR_USERNAME"
         )
 
 
@@ -252,7 +253,7 @@ def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
 
     True if they have no right to find out.
     """
-    sponsors = set(map(folded, items(identity, "spec", "sponsors")))
+    sponsors = set(map(folded, read_agent(identity).sponsors))
     try:
         username = username_of(cluster)
         if not sponsors or folded(username) in sponsors:
@@ -262,9 +263,7 @@ def _is_sponsor(cluster: Cluster, identity: JsonObject) -> bool:
         if error.forbidden:
             return True
         raise
-    return not sponsors.isdisjoint(
-        map(folded, (name_of(person), *items(person, "spec", "usernames")))
-    )
+    return not sponsors.isdisjoint(map(folded, read_reviewer(person).aliases))
 
 
 def make_agent(

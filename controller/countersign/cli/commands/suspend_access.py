@@ -10,12 +10,12 @@ from typing import Final, Self
 
 from countersign.api import sentences
 from countersign.api.names import MANUAL
-from countersign.api.status import read_bypasses
 from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity
+from countersign.api.views import read_agent
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
 from countersign.cli.terminal import Terminal, red, yellow
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.owner import OWNER
 from countersign.rbac.access_review import PATH, parse_answer, render_review
 from countersign.rbac.assess import OpenBypass, PostureTerms, assess, bearers
@@ -96,7 +96,7 @@ class AgentAccess:
         return cls(
             cluster,
             identities,
-            {name_of(each): read_bypasses(mapping(each, "status")) for each in documents},
+            {name_of(each): read_agent(each).bypasses for each in documents},
             None if None in lists else rbac,
             PostureTerms(namespace, jailed=jailed),
         )

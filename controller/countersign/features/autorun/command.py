@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.names import GROUP
+from countersign.api.views import read_agent
 from countersign.cli.agent_kubeconfig import (
     Context,
     Login,
@@ -280,7 +281,7 @@ def _for_everybody(cluster: Cluster, agent: str, namespace: str) -> Context:
     each_has_one = any(
         name == personal_agent(agent, person)
         for name, each in identities.items()
-        for person in items(each, "spec", "sponsors")
+        for person in read_agent(each).sponsors
     )
     if not each_has_one and agent not in identities:
         raise CountersignError(

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from countersign.api.types import Profile
 from countersign.api.v1alpha1 import parse_agent_identity
+from countersign.api.views import read_environment
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.output import FORMATS, print_document
 from countersign.cli.program_name import program
@@ -135,7 +136,7 @@ def postures_in(exported: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Map
         if HARDENED in named("ValidatingAdmissionPolicyBinding")
         else Profile.STANDARD,
         enforced=any(
-            text(each, "spec", "mode") != "Audit" for each in found.get("ProtectedEnvironment", ())
+            not read_environment(each).is_audit for each in found.get("ProtectedEnvironment", ())
         ),
         jailed=frozenset(
             identity.meta.name

@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 
 from countersign.api.history import store_of
 from countersign.api.names import MANUAL
-from countersign.api.status import read_bypasses
 from countersign.api.status_types import ReportedBypass
+from countersign.api.views import read_agent
 from countersign.cli.commands.doctor_setup import NAMED, ClusterObjects, Finding, State
 from countersign.features.undo.cli.history_health import check_store
-from countersign.kube.document import JsonObject, mapping, name_of
+from countersign.kube.document import JsonObject, name_of
 from countersign.kube.words import listed
 
 
@@ -25,9 +25,7 @@ def check_secret_readers(identities: Sequence[JsonObject], store: str) -> Iterat
         )
 
     if names := [
-        name_of(each)
-        for each in identities
-        if any(map(reads, read_bypasses(mapping(each, "status"))))
+        name_of(each) for each in identities if any(map(reads, read_agent(each).bypasses))
     ]:
         said = f"agent {listed(names, NAMED)} can read the recorded previous values of Secrets in namespace {store}."
         yield Finding(

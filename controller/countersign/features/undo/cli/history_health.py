@@ -4,9 +4,10 @@ from collections.abc import Iterator, Sequence
 
 from countersign.api.names import API_ROOT, DEFAULT_ENVIRONMENT
 from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.views import read_environment
 from countersign.cli.commands.doctor_setup import Finding, State
 from countersign.cli.kubectl import Cluster, KubectlError
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject, name_of
 
 
 def store_fault(cluster: Cluster) -> str:
@@ -28,11 +29,5 @@ def check_store(environments: Sequence[JsonObject], store: str) -> Iterator[Find
 
 
 def _fault(environment: JsonObject) -> str:
-    return next(
-        (
-            text(each, "message")
-            for each in items(environment, "status", "conditions")
-            if (text(each, "type"), text(each, "status")) == (HISTORY_WRITABLE, "False")
-        ),
-        "",
-    )
+    writable = read_environment(environment).conditions.get(HISTORY_WRITABLE)
+    return writable.message if writable.status == "False" else ""

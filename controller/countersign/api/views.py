@@ -1,0 +1,134 @@
+"""Typed, read-only views of an AgentIdentity, a Reviewer and a ProtectedEnvironment, for the plugin.
+
+They are named tuples, because importing the pydantic schemas takes longer than most commands run.
+They validate nothing, so they also read objects of older and newer versions: an absent field is
+empty, and an empty document gives an empty view.
+"""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from countersign.api.status import read_bypasses, read_conditions
+from countersign.api.status_types import ReportedBypass, StatusCondition
+from countersign.kube.document import JsonObject, items, mapping, name_of, strings, text
+
+
+class ConditionsView(NamedTuple):
+    by_type: Mapping[str, StatusCondition]
+    current: Mapping[str, StatusCondition]
+    """Without those that the operator wrote about an earlier generation of the object."""
+
+    def get(self, condition_type: str) -> StatusCondition:
+        """An empty condition if it is absent."""
+        return self.by_type.get(condition_type, StatusCondition())
+
+
+class SubjectView(NamedTuple):
+    kind: str
+    namespace: str
+    name: str
+
+
+class SuspensionView(NamedTuple):
+    """All fields are empty if the status has no suspension."""
+
+    id: str
+    by: str
+    since: str
+    reason: str
+
+
+class AgentView(NamedTuple):
+    name: str
+    subjects: tuple[SubjectView, ...]
+    sponsors: tuple[str, ...]
+    conditions: ConditionsView
+    bypasses: tuple[ReportedBypass, ...]
+    suspension: SuspensionView
+
+    @property
+    def service_accounts(self) -> list[SubjectView]:
+        return [subject for subject in self.subjects if subject.kind == "ServiceAccount"]
+
+
+class ReviewerView(NamedTuple):
+    """The keys are the spec's own entries, because `add reviewer` writes them back unchanged."""
+
+    name: str
+    usernames: tuple[str, ...]
+    teams: tuple[str, ...]
+    keys: tuple[JsonObject, ...]
+    confirming_keys: tuple[JsonObject, ...]
+
+    @property
+    def aliases(self) -> tuple[str, ...]:
+        """Every name by which an AgentIdentity can list this person as a sponsor."""
+        return self.name, *self.usernames
+
+
+class EnvironmentView(NamedTuple):
+    name: str
+    is_from_chart: bool
+    is_audit: bool
+    protect_from: str
+    protect: str
+    match_labels: Mapping[str, str]
+    required_approvals: int
+    teams: tuple[str, ...]
+    conditions: ConditionsView
+    privileged_accounts: tuple[str, ...]
+
+
+def read_agent(document: JsonObject | None) -> AgentView:
+    spec, status = mapping(document, "spec"), mapping(document, "status")
+    return AgentView(
+        name=name_of(document),
+        subjects=tuple(
+            SubjectView(text(each, "kind"), text(each, "namespace"), text(each, "name"))
+            for each in items(spec, "subjects")
+        ),
+        sponsors=tuple(items(spec, "sponsors")),
+        conditions=_read_conditions(document),
+        bypasses=tuple(read_bypasses(status)),
+        suspension=SuspensionView(
+            *(text(status, "suspension", key) for key in SuspensionView._fields)
+        ),
+    )
+
+
+def read_reviewer(document: JsonObject | None) -> ReviewerView:
+    spec = mapping(document, "spec")
+    return ReviewerView(
+        name=name_of(document),
+        usernames=tuple(items(spec, "usernames")),
+        teams=tuple(items(spec, "teams")),
+        keys=tuple(items(spec, "keys")),
+        confirming_keys=tuple(items(spec, "confirmingKeys")),
+    )
+
+
+def read_environment(document: JsonObject | None) -> EnvironmentView:
+    spec, labels = mapping(document, "spec"), strings(document, "metadata", "labels")
+    return EnvironmentView(
+        name=name_of(document),
+        is_from_chart=labels.get("app.kubernetes.io/part-of") == "countersign",
+        is_audit=text(spec, "mode") == "Audit",
+        protect_from=text(spec, "protectFrom"),
+        protect=text(spec, "protect"),
+        match_labels=strings(spec, "namespaces", "selector", "matchLabels"),
+        required_approvals=mapping(spec, "approvals").get("required", 1),
+        teams=tuple(items(spec, "approvals", "teams")),
+        conditions=_read_conditions(document),
+        privileged_accounts=tuple(map(str, items(document, "status", "strongerAccounts"))),
+    )
+
+
+def _read_conditions(document: JsonObject | None) -> ConditionsView:
+    status, generation = (
+        mapping(document, "status"),
+        mapping(document, "metadata").get("generation"),
+    )
+    current = [
+        each for each in items(status, "conditions") if each.get("observedGeneration") == generation
+    ]
+    return ConditionsView(read_conditions(status), read_conditions({"conditions": current}))
