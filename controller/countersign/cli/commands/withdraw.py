@@ -11,13 +11,19 @@ from countersign.api.names import ANNOTATION_WITHDRAWN
 from countersign.api.outcomes import Outcome
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, username_of
-from countersign.cli.request_names import CHANGE_REQUESTS
+from countersign.cli.request_names import CHANGE_REQUESTS, find
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import items, text
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import outcome_of
 
-_EXAMPLES: Final = "  {program} withdraw delete-namespace-shop-3f9a1c2e"
+_EXAMPLES: Final = """\
+  {program} withdraw delete-namespace-shop-3f9a1c2e
+  {program} withdraw 3f9a      a unique part of the name is enough"""
+_FOLLOW_UP: Final = (
+    "For one hour, the agent should not delete, suspend or scale to zero anything in the same namespace that it did not create. "
+    "Its sponsor can end that by withdrawing the request too."
+)
 _NO_RIGHT: Final = "You do not have permission to withdraw change requests. Ask a cluster administrator for the ClusterRole countersign-agent-requests."
 
 
@@ -28,36 +34,77 @@ def withdraw_command(arguments: Sequence[str]) -> int:
         _EXAMPLES,
     )
     parser.add_argument(
-        "names", nargs="+", metavar="NAME", help="a change request, as the refusal names it"
+        "names",
+        nargs="+",
+        metavar="NAME",
+        help="the name of a change request, or a unique part of it",
     )
     options = parser.parse_args(arguments)
+    if not all(name.rpartition("/")[2] for name in options.names):
+        parser.error("a NAME is empty; in a script, check that the variable is set")
     cluster, terminal = kubectl_of(options), Terminal(sys.stdout)
     username = username_of(cluster)
     for name in options.names:
-        terminal.say(_withdraw(cluster, name.rpartition("/")[2], username))
+        terminal.say(_withdraw(cluster, _find_request(cluster, name), username))
     return 0
 
 
-def _withdraw(cluster: Cluster, name: str, username: str) -> str:
-    """What to tell. Raises CountersignError."""
-    request = cluster.read("get", f"{CHANGE_REQUESTS}/{name}")
-    if outcome_of(request) == Outcome.APPROVED:
-        raise CountersignError(
-            f"People have signed {name} already. Leave it unused, or ask a reviewer to reject it."
-        )
-    if outcome_of(request) != Outcome.PENDING or text(
-        request, "metadata", "annotations", ANNOTATION_WITHDRAWN
-    ):
-        return f"{name} has ended already."
+def _find_request(cluster: Cluster, name: str) -> JsonObject:
+    """A whole name means exactly that request, even if it has a later round.
+
+    Raises CountersignError.
+    """
     try:
-        cluster.text("annotate", f"{CHANGE_REQUESTS}/{name}", f"{ANNOTATION_WITHDRAWN}={username}")
+        request: JsonObject = cluster.read("get", CHANGE_REQUESTS, name.rpartition("/")[2])
+    except KubectlError as error:
+        if not error.not_found:
+            raise
+        [found] = find(cluster, [name])
+        if isinstance(found, CountersignError):
+            raise found from None
+        return found
+    return request
+
+
+def _withdraw(cluster: Cluster, request: JsonObject, username: str) -> str:
+    """What to tell. Raises CountersignError."""
+    name, outcome = name_of(request), outcome_of(request)
+    withdrawn_by = text(request, "metadata", "annotations", ANNOTATION_WITHDRAWN)
+    is_agents = bool(items(request, "spec", "requester", "agents"))
+    agent = text(request, "spec", "requester", "username") if is_agents else None
+    if outcome == Outcome.APPROVED:
+        raise CountersignError(
+            f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
+        )
+    if withdrawn_by == agent != username:
+        return _take_over_withdrawal(cluster, name, username)
+    if withdrawn_by:
+        return f"{name} was already withdrawn by {withdrawn_by}. Nothing was changed."
+    if outcome != Outcome.PENDING:
+        return f"{name} has already ended ({outcome}), so there is nothing to withdraw."
+    _annotate(cluster, name, username)
+    return f"{name} is withdrawn." + (f" {_FOLLOW_UP}" if username == agent else "")
+
+
+def _take_over_withdrawal(cluster: Cluster, name: str, username: str) -> str:
+    """Follow-up denials continue after the agent's own withdrawal, but not after a sponsor's.
+
+    The request is withdrawn either way, so a failure is reported but is not an error.
+    """
+    try:
+        _annotate(cluster, name, username, "--overwrite")
+    except CountersignError as error:
+        return f"The agent has already withdrawn {name}. Its follow-up denials end one hour after that, and could not be lifted earlier: {error}"
+    return f"{name} is withdrawn. It no longer causes follow-up denials for the agent."
+
+
+def _annotate(cluster: Cluster, name: str, username: str, *flags: str) -> None:
+    """Raises CountersignError."""
+    try:
+        cluster.text(
+            "annotate", f"{CHANGE_REQUESTS}/{name}", f"{ANNOTATION_WITHDRAWN}={username}", *flags
+        )
     except KubectlError as error:
         if error.not_permitted:
             raise CountersignError(_NO_RIGHT) from error
         raise
-    by_agent = items(request, "spec", "requester", "agents") and username == text(
-        request, "spec", "requester", "username"
-    )
-    return f"{name} is withdrawn." + (
-        " For an hour, the agent should delete nothing there that others made." if by_agent else ""
-    )

@@ -1,0 +1,118 @@
+"""`withdraw` finds a request by a part of its name, and says what became of it."""
+
+import pytest
+
+from countersign.__main__ import main
+from countersign.api.names import ANNOTATION_WITHDRAWN
+from countersign.cli.commands import withdraw
+from countersign.cli.kubectl import KubectlError
+from tests.support.fake_kubectl import FakeKubectl
+
+AGENT, SPONSOR = "system:serviceaccount:agents:kiro", "alice@example.com"
+SHOP, BILLING = "delete-namespace-shop-3f9a1c2e", "delete-namespace-billing-7b01d4aa"
+
+
+class Cluster(FakeKubectl):
+    """Records the annotations that the command writes, or denies them."""
+
+    def __init__(self):
+        super().__init__(username=SPONSOR)
+        self.annotated = []
+        self.denial = None
+
+    def add(self, name, outcome="Pending", withdrawn_by="", round_number=1):
+        annotations = {ANNOTATION_WITHDRAWN: withdrawn_by} if withdrawn_by else {}
+        spec = {
+            "target": {"resource": "namespaces", "name": name.split("-")[2]},
+            "requester": {"username": AGENT, "agents": ["kiro"]},
+            "round": round_number,
+        }
+        self.put(
+            {
+                "kind": "ChangeRequest",
+                "metadata": {"name": name, "annotations": annotations},
+                "spec": spec,
+                "status": {"outcome": outcome},
+            }
+        )
+
+    def text(self, *arguments):
+        verb, target, annotation, *flags = arguments
+        assert (verb, annotation) == ("annotate", f"{ANNOTATION_WITHDRAWN}={self.username}")
+        if self.denial:
+            raise self.denial
+        self.annotated.append((target.partition("/")[2], *flags))
+        return ""
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    fake = Cluster()
+    fake.add(SHOP)
+    fake.add(BILLING)
+    monkeypatch.setattr(withdraw, "kubectl_of", lambda _: fake)
+    return fake
+
+
+@pytest.mark.parametrize("typed", [SHOP, f"changerequest/{SHOP}", "3f9a1c2e", "3f9a", "shop"])
+def test_a_unique_part_of_the_name_is_enough(cluster, capsys, typed):
+    assert main(["withdraw", typed]) == 0
+    assert (cluster.annotated, capsys.readouterr().out) == ([(SHOP,)], f"{SHOP} is withdrawn.\n")
+
+
+def test_a_whole_name_does_not_select_a_later_round(cluster):
+    cluster.add("delete-namespace-shop-00000002", round_number=2)
+    assert main(["withdraw", SHOP]) == 0
+    assert cluster.annotated == [(SHOP,)]
+
+
+@pytest.mark.parametrize(
+    ("typed", "error"), [("namespace", "matches several"), ("mail", "No change request has")]
+)
+def test_an_ambiguous_or_unknown_name_withdraws_nothing(cluster, capsys, typed, error):
+    assert main(["withdraw", typed]) == 1
+    assert (cluster.annotated, error in capsys.readouterr().err) == ([], True)
+
+
+@pytest.mark.parametrize("typed", ["", "changerequest/"])
+def test_an_empty_name_does_not_match_the_only_request(cluster, typed):
+    del cluster.objects["changerequests", "", BILLING]
+    with pytest.raises(SystemExit, match="2"):
+        main(["withdraw", typed])
+    assert not cluster.annotated
+
+
+@pytest.mark.parametrize(
+    ("outcome", "withdrawn_by", "status", "message"),
+    [
+        ("Approved", "", 1, "is already approved"),
+        ("Rejected", "", 0, "has already ended (Rejected)"),
+        ("Expired", SPONSOR, 0, f"was already withdrawn by {SPONSOR}"),
+    ],
+)
+def test_a_request_that_is_not_pending_stays_unchanged(
+    cluster, capsys, outcome, withdrawn_by, status, message
+):
+    cluster.add(SHOP, outcome, withdrawn_by)
+    assert main(["withdraw", "shop"]) == status
+    assert (cluster.annotated, message in "".join(capsys.readouterr())) == ([], True)
+
+
+def test_an_agent_is_told_about_the_follow_up_denials(cluster, capsys):
+    cluster.username = AGENT
+    assert main(["withdraw", "shop"]) == 0
+    assert "For one hour, the agent should not delete" in capsys.readouterr().out
+
+
+def test_a_sponsor_takes_over_the_agents_withdrawal(cluster, capsys):
+    cluster.add(SHOP, "Expired", AGENT)
+    assert main(["withdraw", "shop"]) == 0
+    assert cluster.annotated == [(SHOP, "--overwrite")]
+    assert "no longer causes follow-up denials" in capsys.readouterr().out
+
+
+def test_a_denied_takeover_is_reported_without_failing(cluster, capsys):
+    cluster.add(SHOP, "Expired", AGENT)
+    cluster.denial = KubectlError("denied by a policy")
+    assert main(["withdraw", "shop"]) == 0
+    assert "could not be lifted earlier: denied by a policy" in capsys.readouterr().out
