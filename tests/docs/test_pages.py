@@ -165,17 +165,8 @@ def test_our_kinds_and_roles_exist() -> None:
             "".join(file.read_text() for file in made),
         )
     )
-    package = ROOT / "controller/countersign"
-    secrets = (
-        "certificates/authority.py",
-        "certificates/validity.py",
-        "features/notifications/known_addresses.py",
-    )
-    guards = [*(package / "policies").rglob("*.py"), *(package / file for file in secrets)]
-    guards.append(package / "api/suspension.py")
-    names |= set(
-        re.findall(r'"(countersign-[a-z-]+)"', "".join(file.read_text() for file in guards))
-    )
+    source = "".join(file.read_text() for file in (ROOT / "controller/countersign").rglob("*.py"))
+    names |= set(re.findall(r'"(countersign-[a-z-]+)"', source))
 
     def check(each: Page) -> set[str]:
         roles = {text for text in each.inline_code() if re.fullmatch(r"countersign-[a-z-]+", text)}
