@@ -7,8 +7,11 @@ from typing import Any
 
 from aiohttp import web
 
-from countersign.app.operator_wiring import Operator, build_operator
+from countersign.app.features import list_hooks
+from countersign.app.operator_wiring import Operator, build_operator, create_operator_context
+from countersign.config.client import build_api
 from countersign.config.settings import Settings
+from countersign.kube.clock import SystemClock
 
 _log = logging.getLogger(__name__)
 
@@ -21,7 +24,8 @@ def run_operator(settings: Settings) -> int:
 
 
 async def _run(settings: Settings) -> int:
-    parts = build_operator(settings)
+    context = create_operator_context(settings, build_api(settings, "operator"), SystemClock())
+    parts = build_operator(context, list_hooks("operator"))
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)

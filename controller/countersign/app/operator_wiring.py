@@ -5,22 +5,24 @@ Optional features add theirs through `OperatorExtension`.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 from uuid import uuid4
 
 from countersign.api.protected_kinds import SETTINGS
-from countersign.app.features import list_hooks
-from countersign.cache.informer import Informer, path_of
+from countersign.cache.informer import Informer, WatchedState, path_of
 from countersign.cache.kopf_events import KopfEvents
 from countersign.cache.owners import Ancestry
+from countersign.cache.store import ClusterStore
 from countersign.certificates.authority import OwnAuthority
-from countersign.config.client import build_api
+from countersign.config.client import VERSION
 from countersign.config.settings import Settings
+from countersign.decision_log.writer import StreamDecisionLog
+from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
-from countersign.kube.clock import SystemClock
+from countersign.kube.clock import ServerClock
 from countersign.operator import handlers
 from countersign.operator.break_glass import GlassWatch, glass_condition
 from countersign.operator.certificate import Rollover
@@ -67,9 +69,34 @@ class Operator:
     extensions: tuple[OperatorExtension, ...]
 
 
-def build_operator(settings: Settings) -> Operator:
-    """Call this inside the running event loop."""
-    context = OperatorContext(settings, build_api(settings, "operator"), SystemClock())
+def create_operator_context(
+    settings: Settings, api: KubernetesApi, node_clock: Clock
+) -> OperatorContext:
+    """The context for a real cluster. Tests create one for a cluster in memory."""
+    # A wrong clock on the node would expire change requests early, and delete retained data.
+    clock = ServerClock(node_clock, lambda: api.clock_ahead)
+    watches = Informer(
+        api,
+        clock,
+        stale_after=settings.stale_after.total_seconds(),
+        brought=[path_of(kind.resource) for kind in SETTINGS],  # by operator/handlers.py
+    )
+    return OperatorContext(
+        settings,
+        api=api,
+        clock=clock,
+        watches=watches,
+        state=WatchedState(watches, ClusterStore(settings.cluster_name, settings.page), whole=True),
+        log=StreamDecisionLog(replica=settings.replica, version=VERSION, clock=clock),
+    )
+
+
+def build_operator(
+    context: OperatorContext,
+    features: Sequence[Callable[[OperatorContext, CompiledGuards], OperatorExtension]],
+) -> Operator:
+    """`features`: the hooks `operator` of app/features.py."""
+    settings = context.settings
     owners = _data_owners(context)
     strengths = _privileged_accounts(context)
     tampering, writer = _tampering(context)
@@ -83,9 +110,7 @@ def build_operator(settings: Settings) -> Operator:
     )
     certificate = _certificate(context)
     guards = _guards(context, writer, strengths, owners)
-    extensions: tuple[OperatorExtension, ...] = tuple(
-        extend(context, guards) for extend in list_hooks("operator")
-    )
+    extensions = tuple(extend(context, guards) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
     authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
 

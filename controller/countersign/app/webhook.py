@@ -1,45 +1,31 @@
-"""Builds and runs the webhook's process."""
+"""Connects the webhook's services (app/webhook_wiring.py) to the cluster, and runs the process."""
 
 import asyncio
 import logging
 import socket
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import uvloop
 
-from countersign.app.features import list_hooks
+from countersign.app.webhook_wiring import (
+    WebhookAdapters,
+    WebhookServices,
+    build_webhook_app,
+    build_webhook_services,
+)
 from countersign.cache.informer import Informer, WatchedState
 from countersign.cache.live_read import ApiLiveLook
 from countersign.cache.store import ClusterStore
 from countersign.certificates.serving import ServingCertificate
 from countersign.config.client import VERSION, build_api
 from countersign.config.settings import Settings
-from countersign.decision.limits import Bounds
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.http.server import Server
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock, SystemClock
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.cache import RightsBook
-from countersign.rbac.privileged_cache import LiveStrengths
-from countersign.webhook.agent_rules import Door
 from countersign.webhook.apiserver_probe import ApiServerProbe
-from countersign.webhook.app import create_app
-from countersign.webhook.attempt_log import AttemptLog
 from countersign.webhook.change_request_client import ApiRequests
-from countersign.webhook.change_requests import Opening
-from countersign.webhook.dependencies import Outside
-from countersign.webhook.evaluate import Judge, Terms
-from countersign.webhook.extension import WebhookContext, WebhookExtension
-from countersign.webhook.labelling import Labeller
 from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.parsers import WireParsers
-from countersign.webhook.review import Review
-from countersign.webhook.routes import (
-    build_decision_router,
-    build_heartbeat_router,
-    build_label_router,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,9 +37,7 @@ class Webhook:
     certificate: ServingCertificate
     reach: ApiServerProbe
     metrics: PrometheusMetrics
-    review: Review
-    labeller: Labeller
-    extensions: tuple[WebhookExtension, ...]
+    services: WebhookServices
 
 
 def build_webhook(settings: Settings) -> Webhook:
@@ -79,23 +63,6 @@ def build_webhook(settings: Settings) -> Webhook:
         lambda: {"kube-apiserver": api.clock_ahead.total_seconds()},
     )
     log = StreamDecisionLog(replica=settings.replica, version=VERSION, clock=clock)
-    outside = Outside(
-        state=state,
-        live=ApiLiveLook(api, state.snapshot, clock_ahead=lambda: api.clock_ahead),
-        clock=clock,
-        log=log,
-        metrics=metrics,
-        parsers=WireParsers(),
-    )
-    judge = Judge(
-        outside.parsers,
-        Terms(
-            cool_off=settings.cool_off,
-            our_namespace=settings.namespace,
-            profile=settings.profile,
-            glass_ahead=settings.glass_ahead,
-        ),
-    )
     certificate = ServingCertificate(
         api,
         ServerClock(clock, lambda: api.clock_ahead),
@@ -110,49 +77,23 @@ def build_webhook(settings: Settings) -> Webhook:
         "certificate",
         certificate.ends,
     )
-    requests = ApiRequests(api, lambda: log.position)
-    opening = Opening(
-        requests,
-        ttl=settings.request_ttl,
-        bounds=Bounds(settings.max_open_requests),
-        remember=settings.stale_after,
+    adapters = WebhookAdapters(
+        api=api,
+        clock=clock,
+        watches=watches,
+        state=state,
+        live=ApiLiveLook(api, state.snapshot, clock_ahead=lambda: api.clock_ahead),
+        requests=ApiRequests(api, lambda: log.position),
+        log=log,
+        metrics=metrics,
     )
-    door = Door(
-        outside.live,
-        LiveStrengths(RightsBook(watches), ApiAccess(api)),
-        clock,
-        unkept=not settings.history_secrets,
-        namespace=settings.namespace,
-    )
-    attempts = AttemptLog(state, clock, log, namespace=settings.namespace, history=settings.history)
-    context = WebhookContext(
-        settings,
-        api,
-        outside,
-        judge,
-        Review(outside, judge, opening, door),
-        metrics,
-        attempts.record,
-    )
-    extensions: tuple[WebhookExtension, ...] = tuple(
-        extend(context) for extend in list_hooks("webhook")
-    )
-    recorder = next((each.recorder for each in extensions if each.recorder), None)
     return Webhook(
         api=api,
         watches=watches,
         certificate=certificate,
         reach=ApiServerProbe(api, clock),
         metrics=metrics,
-        review=Review(replace(outside, history=recorder), judge, opening, door),
-        labeller=Labeller(
-            api,
-            state,
-            namespace=settings.namespace,
-            secrets=not settings.history_secrets,
-            observe=attempts.record_unless_history_will,
-        ),
-        extensions=extensions,
+        services=build_webhook_services(settings, adapters),
     )
 
 
@@ -167,20 +108,7 @@ def run_webhook(settings: Settings) -> int:
 
 async def _serve(settings: Settings) -> int:
     parts = build_webhook(settings)
-    app = create_app(
-        [
-            build_decision_router(parts.review, parts.metrics),
-            *(router for each in parts.extensions for router in each.routers),
-            build_label_router(parts.labeller),
-            build_heartbeat_router(),
-        ],
-        parts.metrics,
-        readiness_checks=[parts.review.ready, parts.certificate.ready, parts.reach.ready],
-        secret_paths={
-            route: path for each in parts.extensions for route, path in each.secret_paths.items()
-        },
-        callers=frozenset(settings.client_names),
-    )
+    app = build_webhook_app(parts.services, [parts.certificate.ready, parts.reach.ready])
     web = Server(app, parts.certificate.context, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET
     listening = socket.create_server((settings.listen_host, settings.listen_port), family=family)
@@ -203,7 +131,7 @@ async def _serve(settings: Settings) -> int:
         for task in background:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
-        for extension in parts.extensions:
+        for extension in parts.services.extensions:
             if extension.finish:
                 await extension.finish()
         await parts.api.close()

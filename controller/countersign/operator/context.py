@@ -3,16 +3,15 @@
 import asyncio
 from functools import partial
 
-from countersign.api.protected_kinds import SETTINGS
-from countersign.cache.informer import Informer, WatchedState, path_of
+from countersign.cache.informer import Informer, path_of
 from countersign.cache.live_read import ApiLiveLook
 from countersign.cache.store import ClusterStore
+from countersign.cache.views import State
 from countersign.config.client import VERSION
 from countersign.config.settings import Settings
-from countersign.decision_log.writer import StreamDecisionLog
+from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
-from countersign.kube.clock import ServerClock
 from countersign.kube.owner import ChartRole
 from countersign.operator.events import ApiNotices
 from countersign.operator.metrics import OperatorMetrics
@@ -27,28 +26,27 @@ class OperatorContext:
     `urgent` wakes the loop that writes the guards. `woken` wakes the loop that informs people.
     """
 
-    def __init__(self, settings: Settings, api: KubernetesApi, clock: Clock) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        *,
+        api: KubernetesApi,
+        clock: Clock,
+        watches: Informer,
+        state: State,
+        log: DecisionLog,
+    ) -> None:
         self.settings = settings
         self.api = api
-        # With the node's own clock, a wrong time would end requests early, and delete kept data.
-        self.clock = ServerClock(clock, lambda: self.api.clock_ahead)
+        self.clock = clock
+        self.watches = watches
+        self.state = state
+        self.records = log
         self.metrics = OperatorMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
         self.statuses = StatusBoard(self.api, self.clock)
         self.notices = ApiNotices(self.api, self.clock)
-        self.records = StreamDecisionLog(
-            replica=settings.replica, version=VERSION, clock=self.clock
-        )
         ours = [path_of(plural) for plural in ClusterStore.plurals() if plural != "namespaces"]
-        # kopf watches our settings. For guards it would be too slow, and of tens of thousands of
-        # change requests it would keep each one whole.
-        by_kopf = [path_of(kind.resource) for kind in SETTINGS]
-        self.watches = Informer(
-            self.api, self.clock, stale_after=settings.stale_after.total_seconds(), brought=by_kopf
-        )
-        self.state = WatchedState(
-            self.watches, ClusterStore(settings.cluster_name, settings.page), whole=True
-        )
         self.live = ApiLiveLook(self.api, self.state.snapshot)
         self.rbac = RightsBook(self.watches)
         self.urgent, self.woken = asyncio.Event(), asyncio.Event()

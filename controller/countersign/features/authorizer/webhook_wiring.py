@@ -7,11 +7,13 @@ from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
 def extend_webhook(context: WebhookContext) -> WebhookExtension:
-    settings, outside = context.settings, context.outside
-    if not settings.authorizer:
+    if not context.settings.authorizer:
         return WebhookExtension()
     counters = AccessCounters(context.metrics.registry)
-    service = Authorizing(
-        outside.state, outside.clock, outside.log, counters, our_namespace=settings.namespace
-    )
+    service = build_authorizer(context, counters)
     return WebhookExtension(routers=[build_authorizer_router(service, counters)])
+
+
+def build_authorizer(context: WebhookContext, counters: AccessCounters) -> Authorizing:
+    outside, namespace = context.outside, context.settings.namespace
+    return Authorizing(outside.state, outside.clock, outside.log, counters, our_namespace=namespace)
