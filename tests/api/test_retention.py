@@ -1,6 +1,5 @@
 """`status.kept`: its sentences are those that released plugins parse."""
 
-from dataclasses import replace
 from datetime import date
 
 import pytest
@@ -36,8 +35,7 @@ def test_round_trip(retention, sentence):
 
 def test_a_loss_is_still_named_after_a_claim_has_been_bound():
     story = Story()
-    operator = Operator(story.world)
-    operator.keeping._history = replace(operator.keeping._history, keeps=False)
+    operator = Operator(story.world, history=False)
     story.delete()
     assert see(operator)["kept"] == f"Lost for good: {ALL}."
     disk(story.world)

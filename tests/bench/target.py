@@ -18,11 +18,9 @@ from typing import Any
 
 import uvloop
 
+from countersign.app.webhook_wiring import build_webhook_app
 from countersign.http.server import Server
-from countersign.webhook.app import create_app
-from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.routes import build_decision_router
-from tests.bench.world import SIZES, review
+from tests.bench.world import SIZES, build_services
 
 _UID = re.compile(rb'"uid":"[^"]*"')
 _REFUSED = b'{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","response":{%s,"allowed":false,"status":{"message":"WAITING"}}}'
@@ -48,12 +46,7 @@ async def null(scope: Any, receive: Any, send: Any) -> None:
 async def main(kind: str, folder: Path) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder / "tls.crt", folder / "tls.key")
-    metrics = PrometheusMetrics(version="bench")
-    app = (
-        null
-        if kind == "null"
-        else create_app([build_decision_router(review(metrics, SIZES[kind]), metrics)], metrics)
-    )
+    app = null if kind == "null" else build_webhook_app(build_services(SIZES[kind]))
     listening = socket.create_server(("127.0.0.1", 0))
     new = folder / f"{kind}.new"
     new.write_text(str(listening.getsockname()[1]))

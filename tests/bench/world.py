@@ -8,30 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 from uuid import UUID
 
 from countersign.api.types import Losses, Requester, Target
 from countersign.api.v1alpha1 import render_change_request
+from countersign.app.webhook_wiring import WebhookAdapters, WebhookServices, build_webhook_services
 from countersign.cache.views import Look, Question
-from countersign.decision.limits import Bounds
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.privileged_cache import LiveStrengths
 from countersign.signatures.statement import names_of
-from countersign.webhook.agent_rules import Door
 from countersign.webhook.change_request_client import ApiRequests
-from countersign.webhook.change_requests import Opening
-from countersign.webhook.dependencies import Outside
-from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.parsers import WireParsers
-from countersign.webhook.review import Review
 from tests.support.objects import HOUR, change_request
-from tests.support.replicas import WorldRights
+from tests.support.replicas import ListingWatches
+from tests.support.settings import make_settings
 from tests.support.world import Json, Memory, MemoryApi, World, path_of
 
 IDENTITIES = 1000
@@ -56,8 +49,8 @@ TEAM = {"team": "team-7", "tier": "prod"}
 APPLICATION_UID = "a9910000-0000-4000-8000-000000000007"
 
 
-def review(metrics: PrometheusMetrics, size: Size = SIZES["countersign"]) -> Review:
-    """The real service; what it would ask the API server is answered from memory."""
+def build_services(size: Size) -> WebhookServices:
+    """The real services; what they would ask the API server is answered from memory."""
     clock = SystemClock()
     world = _installation(World(clock.now()), size)
     memory = Memory(world)
@@ -65,22 +58,18 @@ def review(metrics: PrometheusMetrics, size: Size = SIZES["countersign"]) -> Rev
         # Not by way of the world, which would keep them too.
         memory._store.apply("changerequests", "ADDED", document)
     log = StreamDecisionLog(replica="bench", version="bench", clock=clock)
-    outside = Outside(memory, AtOnce(memory), clock, log, metrics, WireParsers())
-    judge = Judge(outside.parsers, Terms(cool_off=timedelta(hours=1), our_namespace="countersign"))
-    requests = ApiRequests(MemoryApi(world=world), lambda: log.position)
-    door = Door(
-        outside.live,
-        LiveStrengths(WorldRights(world), ApiAccess(MemoryApi(world=world))),
-        outside.clock,
+    api = MemoryApi(world=world)
+    adapters = WebhookAdapters(
+        api=api,
+        clock=clock,
+        watches=ListingWatches(world),
+        state=memory,
+        live=AtOnce(memory),
+        requests=ApiRequests(api, lambda: log.position),
+        log=log,
+        metrics=PrometheusMetrics(version="bench"),
     )
-    return Review(
-        outside,
-        judge,
-        Opening(
-            requests, ttl=timedelta(hours=24), bounds=Bounds(100_000), remember=timedelta(minutes=1)
-        ),
-        door,
-    )
+    return build_webhook_services(make_settings(history=False, max_open_requests=100_000), adapters)
 
 
 class AtOnce:

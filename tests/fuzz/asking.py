@@ -157,4 +157,4 @@ class Asking(RuleBasedStateMachine):
         return self.late if late else self.healthy
 
     def new_replica(self) -> Replica:
-        return self.story.replica(cool_off=COOL_OFF, ttl=TTL, most=1000)
+        return self.story.replica(cool_off=COOL_OFF, request_ttl=TTL, max_open_requests=1000)

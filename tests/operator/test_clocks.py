@@ -4,17 +4,15 @@ The operator judges by the API server's, which also dates what people sign.
 """
 
 from datetime import timedelta
-from types import SimpleNamespace
 
 import pytest
 
-from countersign.app import operator_wiring
-from countersign.features.undo.operator_wiring import extend_operator
-from countersign.operator.context import OperatorContext
+from countersign.app.operator_wiring import create_operator_context
 from tests.features.undo.volumes._retaining import DAY, deleted, disk, policy
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import HandWatches, Operator
 from tests.support.replicas import request_in
+from tests.support.settings import make_settings
 from tests.support.world import HandClock
 
 
@@ -23,29 +21,12 @@ def wrong(request, story):
     """What the operator's process puts together on a node whose clock is a month off."""
     operator, skew = Operator(story.world), request.param
     operator.api.clock_ahead = skew
-    settings = {
-        "replica": "operator-0",
-        "cluster_name": "prod",
-        "page": None,
-        "stale_after": MINUTE,
-        "namespace": "countersign",
-    }
-    base = OperatorContext(
-        SimpleNamespace(
-            **settings,
-            cool_off=HOUR,
-            keep_ended=7 * DAY,
-            history=False,
-            history_secrets=True,
-            history_mib=8,
-        ),
-        operator.api,
-        HandClock(story.world, skew=skew),
+    context = create_operator_context(
+        make_settings(history=False), operator.api, HandClock(story.world, skew=skew)
     )
-    base.watches = operator.watches = HandWatches(story.world)
-    base.statuses = operator.statuses
-    operator.keeping = extend_operator(base, SimpleNamespace(site=None)).retainer
-    operator.lifecycle = operator_wiring._change_requests(base, operator.keeping)
+    context.watches = operator.watches = HandWatches(story.world)
+    context.state, context.statuses = operator.memory, operator.statuses
+    operator.wire(context)
     return operator
 
 

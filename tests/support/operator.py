@@ -1,47 +1,36 @@
-"""The operator over a world in memory: the real services and adapters, put together as
-countersign/app/operator_wiring.py does, each asked by itself.
-
-Made up are the guards, the webhook's certificate and what watches tell.
+"""The operator, connected by app/operator_wiring.py to a world in memory. Tests run its reconcilers
+one by one.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, field
-from datetime import timedelta
+from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import Any
 
-from countersign.api.protected_kinds import SETTINGS
 from countersign.api.types import AgentIdentity, ProtectedEnvironment, Reviewer
-from countersign.cache.live_read import ApiLiveLook
+from countersign.app import operator_wiring
+from countersign.app.features import list_hooks
 from countersign.decision.snapshot import Snapshot
-from countersign.features.posture.reconciler import Postures, Told
 from countersign.features.undo.history.health import StoreHealth
 from countersign.features.undo.history.pruner import Room
+from countersign.features.undo.history.webhook_reconciler import Shown
 from countersign.features.undo.volumes.inventory import LossReporter
-from countersign.features.undo.volumes.reconciler import History, KeptDeletions
-from countersign.features.undo.volumes.store import KeptObjects
+from countersign.features.undo.volumes.reconciler import KeptDeletions
 from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import UnableError
 from countersign.operator.break_glass import GlassWatch
-from countersign.operator.change_request.impact import ApiImpact
-from countersign.operator.change_request.reconciler import Cleanup, Lifecycle
-from countersign.operator.events import ApiNotices
-from countersign.operator.metrics import OperatorMetrics
+from countersign.operator.change_request.reconciler import Lifecycle
+from countersign.operator.context import OperatorContext
+from countersign.operator.extension import OperatorExtension
 from countersign.operator.protection.drift import Drift
 from countersign.operator.protection.lockdown import Tampering
-from countersign.operator.protection.reconciler import Protection
 from countersign.operator.reports import News
-from countersign.operator.status import StatusBoard
-from countersign.operator.webhook_probe import Outage
-from countersign.rbac.access_review import ApiAccess
-from countersign.rbac.assess import PostureTerms
-from countersign.rbac.cache import RightsBook
 from tests.support.memory_log import MemoryDecisionLog
-from tests.support.objects import HOUR
 from tests.support.replicas import at_once
-from tests.support.world import OURS, HandClock, Json, Memory, MemoryApi, World, path_of
+from tests.support.settings import make_settings
+from tests.support.world import OURS, HandClock, Json, Memory, MemoryApi, World
 
 ROLE = "/apis/rbac.authorization.k8s.io/v1/clusterroles/countersign-operator"
 """While it is there, Countersign is installed."""
@@ -115,110 +104,57 @@ class Kept:
 
 
 class Operator:
-    """One process. Another one over the same world is the same after a restart."""
+    """One process. Another one over the same world is the same after a restart.
 
-    def __init__(self, world: World, *, lockdown: bool = False) -> None:
+    `settings` change the product's defaults. Faked are the watches, the incident numbers, the
+    admission policies and the certificate (`kept`), and whether the API servers have loaded the
+    history's webhook (`follows`).
+    """
+
+    def __init__(self, world: World, **settings: Any) -> None:
         self.world, self.api, self.clock = world, MemoryApi(world=world), HandClock(world)
-        self.metrics, self.log = (
-            OperatorMetrics(version="0"),
-            MemoryDecisionLog(replica="operator", clock=self.clock),
+        self.watches, self.memory = HandWatches(world), Memory(world)
+        self.log = MemoryDecisionLog(replica="operator", clock=self.clock)
+        self.context = context = OperatorContext(
+            make_settings(**{"history_mib": 1, **settings}),
+            api=self.api,
+            clock=self.clock,
+            watches=self.watches,
+            state=self.memory,
+            log=self.log,
         )
-        self.statuses, self.notices, self.kept = (
-            StatusBoard(self.api, self.clock),
-            ApiNotices(self.api, self.clock),
-            Kept(),
-        )
+        self.metrics, self.statuses = context.metrics, context.statuses
+        self.notices, self.rights = context.notices, context.rbac
         self._told = len(world.events)
         for plural in OURS:
             for document in world.listed(plural):
                 self.statuses.observe(plural, "ADDED", document)
-        self.drift = Drift(self.api, self.notices, self.metrics)
         self.news: list[News] = []
-        self.glass = GlassWatch(self.clock, self.log, self.notices, self.metrics, self.news.append)
-        live = ApiLiveLook(self.api, world.snapshot)
-        self.watches = HandWatches(world)
-        self.records = KeptObjects(
-            self.api, self.watches, namespace="countersign", wake=lambda: None
-        )
-        self.room = Room(
-            self.api, self.clock, self.watches, self.records, namespace="countersign", size=2**20
-        )
-        self.watches.follow(self.room.path, self.room.hear)
+        self.kept = Kept()
         self.follows: Callable[[str], bool] = lambda _: True
-        self.health = StoreHealth(
-            self.api,
-            self.clock,
-            self.statuses,
-            self.metrics.history_unwritable,
-            namespace="countersign",
+        self.wire(context)
+
+    def wire(self, context: OperatorContext) -> None:
+        """Build the reconcilers as the product does, and name those that tests run."""
+        collector = OperatorExtension(notify=lambda _, news: self.news.append(news))
+        parts = operator_wiring.build_operator(
+            context, [*list_hooks("operator"), lambda *_: collector]
         )
-        self.losses = LossReporter(
-            self.clock,
-            self.statuses,
-            self.records,
-            entries=self.room.entries_in,
-            failed_at=lambda: self.health.failed_at,
+        by_type = {type(each): each for loop in parts.loops for each in loop._reconcilers}
+        self.drift, self.glass = by_type[Drift], by_type[GlassWatch]
+        self.lifecycle, self.keeping = by_type[Lifecycle], by_type[KeptDeletions]
+        self.room, self.health = by_type[Room], by_type[StoreHealth]
+        self.losses, self.shown = by_type[LossReporter], by_type[Shown]
+        self.tampering, self.outage = by_type[Tampering], parts.outage
+        incidents = count()
+        self.tampering._number = lambda: f"incident-{next(incidents)}"
+        [self.postures] = [each.task.__self__ for each in parts.extensions if each.task]
+        self.protection = operator_wiring._protection(
+            context, self.kept, self.kept, self.outage, self.kept
         )
-        history = History(
-            keeps=True,
-            secrets=True,
+        self.keeping._history = replace(
+            self.keeping._history,
             follows=lambda name: self.follows(name),  # noqa: PLW0108  # tests replace it
-            erase=self.room.erase,
-            fault=self.health.fault,
-        )
-        self.keeping = KeptDeletions(
-            self.api, self.clock, live, self.statuses, self.records, history
-        )
-        self.lifecycle = Lifecycle(
-            self.api,
-            self.clock,
-            live,
-            statuses=self.statuses,
-            impact=ApiImpact(self.api, live),
-            kept=self.keeping,
-            notices=self.notices,
-            cleanup=Cleanup(cool_off=HOUR, keep_ended=timedelta(days=7)),
-        )
-        for kind in SETTINGS:
-            self.watches.follow(path_of(kind.resource), self.lifecycle.observe)
-        self.watches.follow(path_of("namespaces"), self.lifecycle.observe_namespace)
-        self.memory, self.rights = Memory(world), RightsBook(self.watches)
-        self.postures = Postures(
-            self.memory,
-            self.rights,
-            ApiAccess(self.api),
-            Told(self.statuses, self.notices, self.metrics),
-            self.clock,
-            lambda _: PostureTerms("countersign", enforced=False),
-        )
-        self.outage = Outage(
-            self.api,
-            self.clock,
-            self.notices,
-            self.metrics,
-            namespace="countersign",
-            wake=lambda: None,
-        )
-        self.protection = Protection(
-            self.api,
-            self.clock,
-            certificates=self.kept,
-            guards=self.kept,
-            statuses=self.statuses,
-            notices=self.notices,
-            meter=self.metrics,
-            in_force=lambda: self.outage.condition,
-            authorizer=self.kept,
-        )
-        numbers = count()
-        self.tampering = Tampering(
-            self.api,
-            self.clock,
-            log=self.log,
-            notices=self.notices,
-            meter=self.metrics,
-            number=lambda: f"incident-{next(numbers)}",
-            lockdown=lockdown,
         )
 
     def look(self, service: Any, snapshot: Snapshot | None = None) -> Any:

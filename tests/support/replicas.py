@@ -7,31 +7,25 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
 from datetime import timedelta
+from functools import partial
 from typing import Any, TypeVar
 
+from countersign.app.webhook_wiring import WebhookAdapters, build_webhook_services
 from countersign.cache.live_read import ApiLiveLook
-from countersign.decision.limits import Bounds
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Answer
-from countersign.features.authorizer.authorize import Authorizing
 from countersign.features.authorizer.metrics import AccessCounters
+from countersign.features.authorizer.webhook_wiring import build_authorizer
 from countersign.kube.errors import UnableError
-from countersign.rbac.access_review import ApiAccess
 from countersign.rbac.cache import RightsBook
 from countersign.rbac.evaluate import Rbac, RbacRequest
-from countersign.rbac.privileged_cache import LiveStrengths
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM, REJECT
-from countersign.webhook.agent_rules import Door
 from countersign.webhook.change_request_client import ApiRequests
-from countersign.webhook.change_requests import Opening
-from countersign.webhook.dependencies import Outside
-from countersign.webhook.evaluate import Judge, Terms
 from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.parsers import WireParsers
-from countersign.webhook.review import Review
 from tests.support.memory_log import MemoryDecisionLog
-from tests.support.objects import HOUR, KIRO, MINUTE, key_of, user
+from tests.support.objects import KIRO, key_of, user
 from tests.support.permissions import allows
+from tests.support.settings import make_settings
 from tests.support.signing import Key
 from tests.support.world import HandClock, Json, Memory, MemoryApi, World
 
@@ -78,16 +72,18 @@ class Told:
         return told
 
 
-class WorldRights(RightsBook):
-    """The roles and bindings of a world. Instead of watching, it lists them whenever it is asked."""
-
-    fault = ""
+class ListingWatches:
+    """The `Watches` port over a world. Instead of watching, it lists whenever it is checked."""
 
     def __init__(self, world: World) -> None:
         self.world = world
+        self.fault = ""
         self._listeners: dict[str, Any] = {}
         self._listed: dict[str, list[Json]] = {}
-        super().__init__(self)
+
+    @property
+    def faults(self) -> dict[str, str]:
+        return dict.fromkeys(self._listeners, self.fault) if self.fault else {}
 
     def follow(self, path: str, listener: Any) -> None:
         self._listeners[path] = listener
@@ -103,61 +99,51 @@ class WorldRights(RightsBook):
                     if document not in but:
                         self._listeners[path](event, document)
 
-    def allow(self, spec: Json) -> bool:
-        """The answer to a SubjectAccessReview."""
-        asked = spec["resourceAttributes"]
-        resource = "/".join(asked[part] for part in ("resource", "subresource") if part in asked)
-        grants = Rbac(*self.known()).grants([spec["user"]], spec["groups"])
-        return allows(
-            grants,
-            RbacRequest(
-                asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")
-            ),
-        )
+
+def answer_access_review(world: World, review: Json) -> Json:
+    """What RBAC answers to a SubjectAccessReview."""
+    spec = review["spec"]
+    asked = spec["resourceAttributes"]
+    resource = "/".join(asked[part] for part in ("resource", "subresource") if part in asked)
+    rbac = Rbac(*RightsBook(ListingWatches(world)).known())
+    request = RbacRequest(
+        asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")
+    )
+    return {"status": {"allowed": allows(rbac.grants([spec["user"]], spec["groups"]), request)}}
 
 
 class Replica:
-    """One process of the webhook: the real service and adapters over the world."""
+    """One process of the webhook, connected by app/webhook_wiring.py to a world in memory.
 
-    def __init__(
-        self,
-        world: World,
-        *,
-        cool_off: timedelta = HOUR,
-        ttl: timedelta = 24 * HOUR,
-        most: int = 20,
-    ) -> None:
+    `settings` change the product's defaults. The history is off unless they turn it on: with it, an
+    approved deletion waits for an operator.
+    """
+
+    def __init__(self, world: World, **settings: Any) -> None:
         self.api = api = MemoryApi(world=world)
-        self.state, self.clock, self.metrics = (
-            Memory(world),
-            HandClock(world),
-            PrometheusMetrics(version="0"),
-        )
+        api.answers["subjectaccessreviews"] = partial(answer_access_review, world)
+        self.state, self.clock = Memory(world), HandClock(world)
+        self.metrics = PrometheusMetrics(version="0")
         self.live = Told(ApiLiveLook(api, self.state.snapshot), self.clock)
         self.log = MemoryDecisionLog(replica="a", clock=self.clock)
         self.requests = Told(ApiRequests(api, lambda: self.log.position), self.clock)
-        parsers = WireParsers()
-        self.outside = outside = Outside(
-            self.state, self.live, self.clock, self.log, self.metrics, parsers
+        self.rights = ListingWatches(world)
+        self.services = build_webhook_services(
+            make_settings(**{"history": False, "max_open_requests": 20, **settings}),
+            WebhookAdapters(
+                api=api,
+                clock=self.clock,
+                watches=self.rights,
+                state=self.state,
+                live=self.live,
+                requests=self.requests,
+                log=self.log,
+                metrics=self.metrics,
+            ),
         )
-        judge = Judge(parsers, Terms(cool_off=cool_off, our_namespace="countersign"))
-        self.authorizing = Authorizing(
-            self.state,
-            self.clock,
-            self.log,
-            AccessCounters(self.metrics.registry),
-            our_namespace="countersign",
-        )
-        api.answers["subjectaccessreviews"] = lambda review: {
-            "status": {"allowed": WorldRights(world).allow(review["spec"])}
-        }
-        self.rights = WorldRights(world)
-        door = Door(self.live, LiveStrengths(self.rights, ApiAccess(api)), outside.clock)
-        self.review = Review(
-            outside,
-            judge,
-            Opening(self.requests, ttl=ttl, bounds=Bounds(most), remember=MINUTE),
-            door,
+        self.review = self.services.review
+        self.authorizing = build_authorizer(
+            self.services.context, AccessCounters(self.metrics.registry)
         )
 
     def ask(self, request: Request, *, seconds: float = 8.0, rules: bool = False) -> Answer:

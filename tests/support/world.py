@@ -268,6 +268,7 @@ class MemoryApi:
         self.answers: dict[str, Callable[[JsonObject], JsonObject]] = {}
         self.policy: Callable[[str, Json], object] = lambda *_: None
         self.seconds = 0.0
+        self.clock_ahead = timedelta()
         self.cache: World | None = None
         """What its cache has, where that lags behind."""
         self.warnings: tuple[str, ...] = (f'299 - "{HEARD}"',)

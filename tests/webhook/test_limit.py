@@ -17,7 +17,7 @@ from tests.support.world import path_of
 @pytest.fixture
 def small(story):
     """A replica that lets three wait."""
-    return story.replica(most=3)
+    return story.replica(max_open_requests=3)
 
 
 def fill(story, replica, count, *, by=KIRO_USER, first=0):
@@ -233,7 +233,7 @@ def test_at_the_limit_it_looks_at_each_target_now_and_then(story):
 
     What could not be read still waits.
     """
-    many = story.replica(most=30)
+    many = story.replica(max_open_requests=30)
     ask_for_claims(story, many, 30)
     looks(many)
     many.live.broken = "target"
@@ -297,7 +297,7 @@ def test_minted_accounts_of_one_identity_share_a_bound(story, small):
 
 def test_all_requesters_together_are_bounded(story):
     """Whoever forges reviews can be anybody."""
-    one = story.replica(most=1)
+    one = story.replica(max_open_requests=1)
     story.change("protectedenvironments", "default", protectFrom="People")
     answers = [
         fill(story, one, 1, by=user(f"forged-{number}@example.com"), first=number)[0]

@@ -32,6 +32,8 @@ class Cluster:
     def __init__(self):
         self.story = Story()
         self.world = self.story.world
+        # In Enforce mode, the agent rules would close the bypasses that these tests report.
+        self.story.change("protectedenvironments", "default", mode="Audit")
         self.operator = Operator(self.world)
         self.operator.api.answers["subjectaccessreviews"] = self.authorize
         self.refused, self.granted, self.broken = set[str](), set[str](), False

@@ -74,7 +74,7 @@ def one(data: bytes) -> str:
         return f"refused {refused}"
     STORY.world.objects = dict(_DOCUMENTS)
     _ALARM.heard.clear()
-    answer = Replica(STORY.world, most=5).ask(request)
+    answer = Replica(STORY.world, max_open_requests=5).ask(request)
     if _ALARM.heard:
         raise Finding(f"an error inside: {_ALARM.heard[0].exc_info}")
     told = json.loads(encode(request.uid, answer))["response"]

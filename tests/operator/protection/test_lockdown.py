@@ -43,7 +43,7 @@ def story():
 @pytest.fixture
 def operator(story):
     """One that locks agents down."""
-    return Operator(story.world, lockdown=True)
+    return Operator(story.world, lockdown_after_tampering=True)
 
 
 def repaired(operator, repair=REPAIR):

@@ -4,20 +4,13 @@ import asyncio
 from copy import deepcopy
 from datetime import timedelta
 
-from prometheus_client import CollectorRegistry
-
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.history_reader import Choice, Store, look
-from countersign.features.undo.history.decision_overlap import Foresight
-from countersign.features.undo.history.follow_up import Road
 from countersign.features.undo.history.plan import plan
-from countersign.features.undo.history.recorder import Recorder
 from countersign.kube.document import canonical, parse
-from countersign.webhook.evaluate import Judge, Terms
-from countersign.webhook.parsers import WireParsers
-from tests.support.objects import HOUR, KIRO
+from tests.support.objects import KIRO
 from tests.support.replicas import Story
-from tests.support.world import HandClock, Memory, MemoryApi, path_of
+from tests.support.world import path_of
 
 STORE = "countersign-history"
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
@@ -35,33 +28,20 @@ class Kept:
     `stored=False`: the API server asks, and then does not store it.
     """
 
-    def __init__(self, **options):
+    def __init__(self, **settings):
         self.story = Story()
         self.world = self.story.world
-        self.api = MemoryApi(world=self.world)
+        self.replica = self.story.replica(history=True, **settings)
+        self.api = self.replica.api
         self.world.create("namespaces", STORE)
         binding = {
             "metadata": {"annotations": {"kube-countersign.dev/history": "on"}},
             "subjects": [{"namespace": "countersign"}],
         }
         self.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{STORE}", binding)
-        judge = Judge(WireParsers(), Terms(cool_off=HOUR, our_namespace="countersign"))
-        road = Road(self.api, self.story.main.outside, judge, namespace="countersign").refusal
-        self.recorder = Recorder(
-            self.api,
-            Memory(self.world),
-            HandClock(self.world),
-            CollectorRegistry(),
-            namespace="countersign",
-            is_decided=Foresight(
-                self.story.main.outside,
-                judge,
-                self.story.main.review,
-                secrets=options.get("contents", True),
-            ).is_decided,
-            road=road,
-            **options,
-        )
+        [self.recorder] = [
+            each.recorder for each in self.replica.services.extensions if each.recorder
+        ]
 
     def show(self, operation, plural, old, new, by=KIRO, **more):
         self.world.now += timedelta(seconds=1)

@@ -54,13 +54,12 @@ def test_a_write_that_an_agent_rule_denies_is_not_recorded(kept):
 def test_a_repeated_denial_reads_and_writes_nothing(kept):
     kept.create("web", "deployments", spec={})
     kept.delete("web", "deployments", stored=False)
-    assert (kept.api.calls, kept.story.main.live.asked) == ([], [])
+    assert (kept.api.calls, kept.replica.live.asked) == ([], [])
 
 
 def test_the_decision_records_a_write_that_it_allows_by_an_approval(kept):
     kept.create("web", "deployments", spec={"replicas": 3})
-    main = kept.story.main
-    main.review._outside = replace(main.outside, history=kept.recorder)
+    main = kept.story.main = kept.replica
     deletion = kept.world.deletion(user(KIRO), "deployments", "web", namespace="payments")
     old = deletion.old_object
     stop = replace(deletion, operation=Operation.UPDATE, object={**old, "spec": {"replicas": 0}})
@@ -78,8 +77,7 @@ def test_the_decision_records_a_write_that_it_allows_by_an_approval(kept):
 
 def test_the_decision_records_an_agents_deletion_of_a_namespace_that_needs_no_approval(kept):
     """The history's own webhook is not called for it."""
-    main = kept.story.main
-    main.review._outside = replace(main.outside, history=kept.recorder)
+    kept.story.main = kept.replica
     assert (kept.story.delete().allowed, entries(kept)) == (False, [])
     kept.story.change("protectedenvironments", "default", mode="Audit")
     assert (kept.story.delete().allowed, len(entries(kept))) == (True, 1)

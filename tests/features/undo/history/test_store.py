@@ -4,18 +4,17 @@ import asyncio
 import base64
 import json
 import os
-from dataclasses import replace
 from datetime import timedelta
 
 import httpx
 import pytest
 from starlette.responses import Response
 
+from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.decision.response import Reason
 from countersign.features.undo.cli.doctor import check_secret_readers
 from countersign.features.undo.cli.history_reader import Store
 from countersign.features.undo.history.entry import Entry, Place, parse_entry
-from countersign.features.undo.history.webhook_reconciler import Shown
 from countersign.policies.objects import Site, root_of
 from countersign.webhook.app import _require_secret_path
 from tests.features.undo.history._recorded import COLLECTOR, STORE, Kept
@@ -106,8 +105,10 @@ def test_old_values_of_secrets_lie_only_in_secrets_and_new_ones_nowhere(kept):
 
 
 def test_contents_of_secrets_can_be_left_out():
-    kept = Kept(contents=False)
-    kept.create("key", "secrets", data={"a": "old"})
+    kept = Kept(history_secrets=False)
+    # Its own Secret: an agent rule denies the deletion of anybody else's.
+    own = {"labels": {LABEL_AGENT: "kiro"}, "annotations": {ANNOTATION_CREATED_BY: KIRO}}
+    kept.create("key", "secrets", data={"a": "old"}, **own)
     assert kept.delete("key", "secrets")["warnings"] == [
         "countersign: nobody can undo this: the contents of Secrets are not kept"
     ]
@@ -176,15 +177,8 @@ def test_what_people_signed_away_lasts_as_long_as_its_record(kept, end):
 def test_a_signed_deletion_begins_once_the_api_servers_show_it_and_they_stop_afterwards(kept):
     world, operator = kept.world, Operator(kept.world)
     world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
-    shown = Shown(
-        operator.api,
-        operator.clock,
-        operator.watches,
-        operator.records,
-        site=lambda: Site("u", "countersign", "", b"", mutating=True),
-        wake=lambda: None,
-        deleted_at=operator.room.deleted_at,
-    )
+    shown = operator.shown
+    shown._site = lambda: Site("u", "countersign", "", b"", mutating=True)
     operator.follows = shown.follows
 
     def entries():
@@ -260,7 +254,7 @@ def test_doctor_names_the_agents_that_can_read_it():
 )
 def test_a_deletion_that_waited_for_the_operator_gets_another_live_look(kept, meanwhile, reason):
     story, name = kept.story, approved(kept.story)
-    story.main.review._outside = replace(story.main.outside, history=kept.recorder)
+    story.main = kept.replica
     read, reads = kept.api.get, []
 
     async def get(path, **options):

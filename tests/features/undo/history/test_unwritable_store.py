@@ -1,6 +1,5 @@
 """A promise needs a store that works: the trial write, the waiting, and what is named as lost."""
 
-from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -32,8 +31,7 @@ def write_of(plural):
 
 @pytest.fixture
 def operator(kept):
-    main = kept.story.main
-    main.review._outside = replace(main.outside, history=kept.recorder)
+    kept.story.main = kept.replica
     return Operator(kept.world)
 
 

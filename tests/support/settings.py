@@ -1,0 +1,11 @@
+"""The settings of a process that runs against a cluster in memory."""
+
+from countersign.config.settings import Settings, read
+
+_DEFAULTS = read({"COUNTERSIGN_API_SERVER": "https://127.0.0.1:1"}, listen="127.0.0.1:1")
+
+
+def make_settings(**changes: object) -> Settings:
+    """The product's defaults, with these fields changed."""
+    assert changes.keys() <= Settings.model_fields.keys(), "no such setting"
+    return _DEFAULTS.model_copy(update=changes)
