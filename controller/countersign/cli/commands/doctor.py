@@ -4,9 +4,7 @@ A dry run proves the protection. Other findings come from the operator's reports
 doctor_setup.py.
 """
 
-import json
-from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
 from functools import partial
@@ -14,9 +12,11 @@ from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.status import read_bypasses
 from countersign.cli.accounts import absent_accounts, names_of
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.commands.doctor_labels import check_labelling
+from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
     NAMED,
     ClusterCheck,
@@ -41,8 +41,9 @@ from countersign.cli.kubectl import (
     list_all,
     list_if_allowed,
 )
+from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.suspended_agents import check_suspensions
-from countersign.cli.terminal import Terminal, bold, green, red, yellow
+from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,
@@ -58,16 +59,16 @@ from countersign.rbac.bypasses import BYPASSES
 _EXAMPLES: Final = """\
   {program} doctor            check the cluster, for example after installing
   {program} doctor --strict   in CI: also fail while an agent can bypass Countersign
-  {program} doctor -o json    the same for a script, which can also read the exit status
+  {program} doctor -o json    print the findings for a script
 """
 _OPERATOR: Final = "--field-selector=metadata.name=countersign-operator"
 _GOOD_IF_FALSE: Final = frozenset({"LockedDown", "GlassBroken"})
-_AGAIN: Final = "run this again in a few seconds"
+_AGAIN: Final = "run doctor again in a few seconds"
 _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
-    "GlassBroken": f"if nobody agreed to this, take spec.glass out of the environment default: {MANUAL}operations.md#countersignglassbroken",
+    "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
     "Held": _AGAIN,
-    "RightsOfPeople": f"start it with `run`, which checks the login: {MANUAL}posture.md#logins-with-a-persons-rights",
+    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#logins-with-a-persons-rights",
 }
 """By a condition's reason or type. Used if the operator's own sentence names no remedy."""
 _CHARTS_OWN: Final = "system-namespaces"
@@ -91,10 +92,10 @@ def doctor_command(
     """
     parser = command_parser(
         "doctor",
-        "Check whether protection is in force, which problems are open, and what to do about them.",
+        "Verify with a dry run that protection is in force, and list open problems with their remedies. The exit status is 1 if a check fails; warnings change it only with --strict.",
         _EXAMPLES,
     )
-    parser.add_argument("-o", "--output", choices=["json"], help="print the findings as JSON")
+    add_output_flag(parser, "the findings")
     parser.add_argument(
         "--strict",
         action="store_true",
@@ -105,47 +106,17 @@ def doctor_command(
     findings += [finding for check in workstation_checks for finding in check()]
     bypasses = sum(finding.bypass for finding in findings)
     in_force = all(finding.state is not State.FAILED for finding in findings)
-    terminal = Terminal()
     if options.output:
-        terminal.say(
-            json.dumps(
-                {
-                    "inForce": in_force,
-                    "openBypasses": bypasses,
-                    "findings": [asdict(finding) for finding in findings],
-                },
-                indent=2,
-            )
-        )
+        document = {
+            "inForce": in_force,
+            "openBypasses": bypasses,
+            "findings": [asdict(finding) for finding in findings],
+        }
+        print_document(document, options.output)
     else:
-        show(findings, terminal)
-        terminal.say("")
-        terminal.say(bold("Summary: "), summary(findings))
+        show_findings(findings, Terminal())
+        show_summary(findings, Terminal(), strict=options.strict)
     return 0 if in_force and not (options.strict and bypasses) else 1
-
-
-def summary(findings: Sequence[Finding]) -> str:
-    count = Counter(finding.state for finding in findings)
-    counted = f"{count[State.OK]} OK, {count[State.CHECK]} to check, {count[State.FAILED]} failed."
-    if count[State.FAILED]:
-        return f"{counted} Protection is missing or not proven: start with the first FAILED line."
-    if bypasses := sum(finding.bypass for finding in findings):
-        return f"{counted} The dry run was denied, but agents may bypass Countersign: see the {bypasses} marked [bypass]."
-    return f"{counted} The dry run was denied, and no direct bypass was found."
-
-
-def show(findings: Iterable[Finding], terminal: Terminal) -> None:
-    colour = {State.OK: green, State.CHECK: yellow, State.FAILED: red}
-    for finding in findings:
-        terminal.say(
-            colour[finding.state](f"{finding.state.upper():<8}"),
-            finding.message,
-            yellow(" [bypass]" if finding.bypass else ""),
-        )
-        for detail in finding.details:
-            terminal.say(f"{'':<10}{detail}")
-        if finding.remedy:
-            terminal.say(f"{'':<8}", bold("Remedy: "), finding.remedy)
 
 
 def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()) -> list[Finding]:
@@ -237,12 +208,12 @@ def _proof(
     )
     from countersign.cli.dry_run_deletion import CREATE_DEFAULT, NO_DEFAULT, AttemptOutcome, choose  # noqa: PLC0415  # `--help` does without the schemas, which take long to load
 
-    helm_test = f"helm test countersign -n {own_namespace}, which proves it with its own agent"
+    helm_test = f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
     if not identities:
         return Finding(
             State.FAILED,
-            "No agent is registered, so no agent is held back.",
-            f"register each one as an AgentIdentity: {MANUAL}install.md",
+            "No agent is registered, so no agent needs approval.",
+            f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}install.md",
         )
     if all(name_of(each) != DEFAULT_ENVIRONMENT for each in environments):
         return Finding(State.FAILED, NO_DEFAULT, CREATE_DEFAULT)
@@ -254,21 +225,23 @@ def _proof(
     )
     if deletion is None:
         return Finding(
-            State.FAILED, "Not proven: you see no protected namespace to try it on.", helm_test
+            State.FAILED,
+            "Protection is not verified: you cannot see any protected namespace to test it on.",
+            helm_test,
         )
     attempt = deletion.ask(cluster)
     agent, where = deletion.agent, deletion.environment.meta.name
     match attempt.outcome:
         case AttemptOutcome.HELD:
-            said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (proven by a dry run)."
+            said = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
             return Finding(State.OK, said)
         case AttemptOutcome.RECORDED:
-            said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, not refused."
+            said = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
             return Finding(State.FAILED, said, f"set its mode to Enforce: {MANUAL}trying.md")
         case AttemptOutcome.NOT_ALLOWED:
             return Finding(
                 State.FAILED,
-                f"Not proven: you may not act as the agent {agent} (impersonate).",
+                f"Protection is not verified: you do not have permission to impersonate agent {agent}.",
                 helm_test,
             )
         case _:
@@ -300,7 +273,7 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
     for each in objects:
         name = name_of(each)
         if not _REPORTED[called] <= _reported(each).keys():
-            unknown = "Not known yet: the operator has not assessed it."
+            unknown = "The operator has not checked it yet."
             said.setdefault(Finding(State.CHECK, unknown, _AGAIN, bypass=True), []).append(name)
         for condition in items(each, "status", "conditions"):
             kind, status, message = (text(condition, key) for key in ("type", "status", "message"))
@@ -325,8 +298,8 @@ def _conditions(objects: Sequence[JsonObject], called: str) -> Iterator[Finding]
         if text(each, "spec", "mode") == "Audit":
             audit = Finding(
                 State.CHECK,
-                "It is in Audit mode: it records, and refuses nothing.",
-                f"{MANUAL}trying.md",
+                "It is in Audit mode, so changes that would require approval are recorded and allowed.",
+                f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md",
             )
             said.setdefault(audit, []).append(name)
     for finding, names in said.items():
@@ -350,16 +323,15 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
 
     Indirect ones are normal: the chart's own role for agents has some.
     """
-    direct: dict[str, list[str]] = {}
+    direct: dict[tuple[str, str], list[str]] = {}
     indirect: dict[str, None] = {}  # a dict, so that the gravest stay first
     for identity in identities:
-        for sentence in map(str, items(identity, "status", "bypasses")):
-            if (name := sentence.partition(" ")[0]) in _INDIRECT:
-                indirect[name] = None
+        for bypass in read_bypasses(mapping(identity, "status")):
+            if bypass.name in _INDIRECT:
+                indirect[bypass.name] = None
             else:
-                direct.setdefault(sentence, []).append(name_of(identity))
-    for sentence, names in direct.items():
-        said, _, remedy = sentence.partition(" Remedy: ")
+                direct.setdefault((bypass.description, bypass.remedy), []).append(name_of(identity))
+    for (said, remedy), names in direct.items():
         yield Finding(
             State.CHECK,
             f"agent {listed(names, NAMED)} can bypass Countersign: {said}",
@@ -368,16 +340,18 @@ def _bypasses(identities: Sequence[JsonObject]) -> Iterator[Finding]:
         )
     if identities and all(_reported(identity).get("Held") == "True" for identity in identities):
         more = (
-            f" Rights for ordinary work open indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
+            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
             if indirect
             else ""
         )
-        yield Finding(State.OK, f"The agents' rights open no direct bypass of Countersign.{more}")
+        yield Finding(
+            State.OK, f"The agents' permissions allow no direct bypass of Countersign.{more}"
+        )
 
 
 def _accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:
     default = next((each for each in environments if name_of(each) == DEFAULT_ENVIRONMENT), {})
     if stronger := tuple(map(str, items(default, "status", "strongerAccounts"))):
-        said = "These accounts are not registered as agents, and may do more than agents:"
+        said = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
         remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
         yield Finding(State.CHECK, said, remedy, stronger)

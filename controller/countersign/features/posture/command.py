@@ -6,7 +6,6 @@ It needs no operator, and with a file no cluster. `doctor` also shows the operat
 include other authorizers.
 """
 
-import json
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,9 +14,12 @@ from typing import Any, Final
 from countersign.api.types import Profile
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.terminal import Terminal
+from countersign.cli.output import FORMATS, print_document
+from countersign.cli.program_name import program
+from countersign.cli.terminal import Terminal, bold, green, red, yellow
 from countersign.kube.document import JsonObject, items, name_of, parse, text
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import listed
 from countersign.policies.hardened.destructive_updates import NAME as HARDENED
 from countersign.policies.hardened.policy_jail import NAME as JAIL
 from countersign.policies.hardened.policy_jail import is_jailed
@@ -31,14 +33,16 @@ _KINDS: Final = (
     "validatingadmissionpolicybindings,flowschemas"
 )
 _EXAMPLES: Final = f"""\
-  {{program}} posture                  of the cluster
-  {{program}} posture rights.json      of a file that somebody wrote with:
+  {{program}} posture                  check the cluster
+  {{program}} posture rights.json      check a file that was exported with:
       kubectl get {_KINDS} --all-namespaces -o json > rights.json
 """
 _AGENT: Final = "AgentIdentity"
 _RIGHTS: Final = ("ClusterRole", "ClusterRoleBinding")
 """Every cluster has some."""
 _OPERATOR: Final = "countersign-operator"
+_NAMED: Final = 3
+_NO_BYPASS: Final = "Its permissions allow no known bypass."
 _NOT_HELD: Final = 1
 _UNUSABLE: Final = 2
 
@@ -49,7 +53,7 @@ def posture_command(arguments: Sequence[str]) -> int:
     """
     parser = command_parser(
         "posture",
-        "Tell which bypasses of Countersign the agents' roles and bindings leave open.",
+        "Show how each agent could bypass Countersign with its RBAC permissions.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -58,12 +62,13 @@ def posture_command(arguments: Sequence[str]) -> int:
         metavar="FILE",
         help="read this file instead of the cluster; - is standard input",
     )
-    parser.add_argument("--agent", metavar="NAME", help="only this AgentIdentity")
+    parser.add_argument("--agent", metavar="NAME", help="check only this AgentIdentity")
     parser.add_argument(
+        "-o",
         "--output",
-        choices=["markdown", "json"],
-        default="markdown",
-        help="for people, or for scripts",
+        choices=("markdown", *FORMATS),
+        type=str.lower,
+        help="the output format (default: markdown, which a terminal shows as formatted text)",
     )
     options = parser.parse_args(arguments)
     try:
@@ -72,7 +77,9 @@ def posture_command(arguments: Sequence[str]) -> int:
         else:
             postures = postures_in(kubectl_of(options).read("get", _KINDS, "--all-namespaces"))
     except OSError as error:
-        return _unusable(f"{options.file} cannot be read: {error.strerror}.")
+        return _unusable(
+            f"{options.file} cannot be read: {error.strerror}. Check the path and its permissions."
+        )
     except (CountersignError, ValueError) as error:
         return _unusable(str(error))
     if options.agent:
@@ -82,27 +89,27 @@ def posture_command(arguments: Sequence[str]) -> int:
             )
         postures = {options.agent: postures[options.agent]}
     held = all(posture.held for posture in postures.values())
-    if options.output == "json":
+    if options.output in FORMATS:
         agents = [_as_json(name, posture) for name, posture in postures.items()]
-        sys.stdout.write(
-            json.dumps({"held": held, "authorizersAsked": False, "agents": agents}, indent=2) + "\n"
-        )
+        print_document({"held": held, "authorizersAsked": False, "agents": agents}, options.output)
+    elif options.output is None and sys.stdout.isatty():
+        _show_formatted(postures, Terminal())
     else:
         Terminal().say(_as_markdown(postures).removesuffix("\n"))
     return 0 if held else _NOT_HELD
 
 
-def postures_in(listed: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
+def postures_in(exported: JsonObject, *, needed: Sequence[str] = _RIGHTS) -> Mapping[str, Posture]:
     """The posture of each agent in a List that kubectl wrote.
 
     Raises ValueError if a needed kind is missing, and WireError for a broken object of ours.
     """
     found: dict[str, list[Any]] = {}
-    for each in items(listed, "items"):
+    for each in items(exported, "items"):
         found.setdefault(text(each, "kind"), []).append(each)
     if missing := [kind for kind in needed if kind not in found]:
         raise ValueError(
-            f"It lists no {' and no '.join(missing)}. Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+            f"The input contains no {' and no '.join(missing)}. Export it with: kubectl get {_KINDS} --all-namespaces -o json"
         )
 
     def named(kind: str) -> set[str]:
@@ -151,7 +158,7 @@ def _stored(file: str) -> JsonObject:
         )
     except ValueError as error:
         raise ValueError(
-            f"{file} is not JSON ({error}). Write it with: kubectl get {_KINDS} --all-namespaces -o json"
+            f"{file} is not JSON ({error}). Export it with: kubectl get {_KINDS} --all-namespaces -o json"
         ) from None
     return document
 
@@ -177,27 +184,57 @@ def _as_json(name: str, posture: Posture) -> Mapping[str, object]:
     }
 
 
-def _as_markdown(postures: Mapping[str, Posture]) -> str:
-    loose = [name for name, posture in postures.items() if not posture.held]
-    summary = f"**NOT HELD: {', '.join(loose)}**" if loose else "No agent has a direct bypass."
-    if not loose and (unknown := [name for name, posture in postures.items() if not posture.known]):
-        summary = f"**UNKNOWN: {', '.join(unknown)}**"
+def _summarize(postures: Mapping[str, Posture]) -> tuple[str, str]:
+    """The warning, which is empty if there is none, and the text that follows it."""
+    scope = "Only roles and bindings were read; `doctor` also shows what other authorizers allow."
     if not postures:
-        summary = "No agent is registered, so no agent is held back."
-    lines = [
-        "# What agents could do",
-        "",
-        f"{summary} Only roles and bindings were read; `doctor` also shows what other authorizers allow.",
-    ]
+        return (
+            "No agent is registered, so no agent needs approval.",
+            f"Register one with `{program()} add agent NAME`.",
+        )
+    if bypassing := [name for name, posture in postures.items() if not posture.held]:
+        warning = f"These agents can bypass Countersign: {', '.join(bypassing)}."
+        return warning, f"Apply the remedies for their direct bypasses. {scope}"
+    if unknown := [name for name, posture in postures.items() if not posture.known]:
+        return f"The permissions of these agents are unknown: {', '.join(unknown)}.", scope
+    return "", f"No agent has a direct bypass. {scope}"
+
+
+def _show_formatted(postures: Mapping[str, Posture], terminal: Terminal) -> None:
+    for name, posture in postures.items():
+        terminal.say(bold(f"Agent {name}"))
+        for each in posture.open:
+            style, kind = (red, "direct") if each.bypass.direct else (yellow, "indirect")
+            terminal.say("  ", style(f"{each.bypass.name} ({kind} bypass)"))
+            terminal.facts(
+                [
+                    ("    It may", [each.bypass.lets]),
+                    ("    Where", [each.where]),
+                    ("    Granted by", [listed(each.by, _NAMED)]),
+                    ("    Remedy", [each.bypass.remedy]),
+                ]
+            )
+        if not posture.known:
+            terminal.say("  ", yellow(BORROWED))
+        elif not posture.open:
+            terminal.say("  ", green(_NO_BYPASS))
+        terminal.say()
+    warning, rest = _summarize(postures)
+    terminal.say(red(f"{warning} ") if warning else "", rest)
+
+
+def _as_markdown(postures: Mapping[str, Posture]) -> str:
+    warning, rest = _summarize(postures)
+    lines = ["# What agents could do", "", f"**{warning}** {rest}" if warning else rest]
     for name, posture in postures.items():
         lines += ["", f"## {name}", "", *(f"- {each.sentence}" for each in posture.open)]
         if not posture.known:
             lines.append(f"- {BORROWED}")
         elif not posture.open:
-            lines.append("Its rights leave no known bypass open.")
+            lines.append(_NO_BYPASS)
     return "\n".join(lines) + "\n"
 
 
 def _unusable(sentence: str) -> int:
-    sys.stderr.write(printable(f"The agents' posture is unknown: {sentence}\n"))
+    sys.stderr.write(printable(f"The agents' permissions could not be checked: {sentence}\n"))
     return _UNUSABLE

@@ -14,6 +14,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
+from countersign.api import sentences
 from countersign.api.names import (
     ANNOTATION_REVOKED,
     ANNOTATION_UNDO,
@@ -183,15 +184,15 @@ def own_login(cluster: Cluster, command: str) -> Iterator[None]:
     except KubectlError as error:
         if not (error.forbidden or error.not_permitted):
             raise
-        if "denied request: Agents " in error.answer or username_of(cluster).startswith(
+        if sentences.DENIED_TO_AGENTS in error.answer or username_of(cluster).startswith(
             "system:serviceaccount:"
         ):
             raise CountersignError(
-                f"Agents cannot do this. Ask the person you work for to run: {program()} {command}"
+                f"Agents may not run this command. Ask the person you work for to run: {program()} {command}"
             ) from None
         if error.not_permitted:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis runs with your own login, which lacks that right. An administrator, or somebody with the ClusterRole countersign-undo, can run: {program()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo, to run: {program()} {command}"
             ) from None
         raise
 
@@ -243,12 +244,12 @@ def newest(
         return None  # the history may have a change, such as a signed stop
     if not made:
         raise CountersignError(
-            f"Nothing was deleted: {found[0].words} is still there. To see what was changed: {program()} changes -n {found[0].called}"
+            f"Nothing was deleted: {found[0].words} still exists. To list what was changed in it, run: {program()} changes -n {found[0].called}"
         )
     if made[1:]:
         older = ", ".join(f"{each.name} ({text(each.told, 'approved')})" for each in made[1:])
         terminal.say(
-            f"{len(made)} deletions of {name} are kept. This is the newest. Use these names for the older ones: {older}\n"
+            f"{len(made)} deletions of {name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
         )
     return made[0]
 
@@ -336,7 +337,7 @@ def revoke(
 
     if kept and not wait:
         terminal.say(
-            "This cluster's operator cannot end the old approval: it is valid until it expires."
+            "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again."
         )
         return
 
@@ -350,8 +351,8 @@ def revoke(
     until(
         terminal,
         have_ended,
-        "the operator has ended the old signatures",
-        "Check that it runs, and is as new as this plugin.",
+        "the operator has revoked the approvals of the deletion",
+        "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
     )
 
 
@@ -418,7 +419,7 @@ def until(terminal: Terminal, holds: Callable[[], bool], what: str, remedy: str)
         if attempt == _SOON:
             terminal.say(f"Waiting until {what} ...")
         time.sleep(_SECONDS)
-    raise CountersignError(f"Gave up after two minutes of waiting until {what}. {remedy}")
+    raise CountersignError(f"Timed out after two minutes while waiting until {what}. {remedy}")
 
 
 def ask(terminal: Terminal, question: str, option: str) -> str:
@@ -426,20 +427,68 @@ def ask(terminal: Terminal, question: str, option: str) -> str:
     try:
         return terminal.ask(question)
     except NoTerminalError as error:
-        raise NoTerminalError(f"{error}\nIn scripts, add {option}.") from None
+        raise NoTerminalError(f"{error}\nTo continue without a prompt, add {option}.") from None
 
 
-def deleted(record: Record, volumes: Mapping[str, JsonObject], now: datetime) -> str:
-    """How long ago the deletion was made: when its volumes were released, or without volumes, when
-    people approved it.
+def read_deletion_entries(cluster: Cluster, kept: Sequence[Record]) -> Sequence[Entry]:
+    """The history since the oldest of these deletions was requested.
+
+    Empty for somebody who may not read it. Raises KubectlError.
+    """
+    since = min((each.signed.since for each in kept if each.signed), default=None)
+    try:
+        return Store(cluster).entries(Choice(since=since)) if since else ()
+    except KubectlError as error:
+        if error.forbidden:
+            return ()
+        raise
+
+
+def describe_deletion_time(
+    record: Record,
+    entries: Iterable[Entry],
+    volumes: Mapping[str, JsonObject],
+    now: datetime,
+) -> str:
+    """How long ago the target was deleted.
+
+    Without its history entry, the release of its volumes is the best evidence. Without that, only
+    the time of the approval is known, which may be much earlier.
     """
     disks = (volumes.get(text(each, "name"), {}) for each in items(record.told, "volumes"))
-    times = [
-        text(each, "status", "lastPhaseTransitionTime")
+    released = [
+        parse_time(at)
         for each in disks
         if text(each, "status", "phase") == "Released"
+        and (at := text(each, "status", "lastPhaseTransitionTime"))
     ]
-    return f"{in_one_unit(now - parse_time(max(times, default='') or text(record.told, 'approved')))} ago"
+    approval, uid = record.signed, text(record.target, "uid")
+    recorded = (each.at for each in entries if approval and each.uid == uid and approval.has(each))
+    if deleted_at := min(recorded, default=None) or max(released, default=None):
+        return f"{in_one_unit(now - deleted_at)} ago"
+    return f"at most {in_one_unit(now - parse_time(text(record.told, 'approved')))} ago"
+
+
+def describe_approval(kept: Sequence[Record], changes: Sequence[Change]) -> str:
+    """Who approved these changes of one object, so that nobody reverts them unknowingly.
+
+    Empty if they needed no approval.
+    """
+    for record in kept:
+        approval, reviewers = record.signed, ", ".join(items(record.told, "signers"))
+        if not (approval and reviewers):
+            continue
+        approved_at = parse_time(text(record.told, "approved"))
+        for entry in (each.entry for each in changes):
+            if approval.has(entry):
+                return f"{reviewers} approved its deletion"
+            # An entry does not name its approval, so this may be another update in the same period.
+            if (entry.uid, entry.username) == (
+                text(record.target, "uid"),
+                approval.requester,
+            ) and approved_at <= entry.at <= approval.usable:
+                return f"may reverse a change that {reviewers} approved ({record.name})"
+    return ""
 
 
 def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
@@ -454,4 +503,4 @@ def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
 
 
 def volume_lines(volumes: Sequence[JsonObject]) -> list[str]:
-    return [f"claim {text(each, 'claim')}, {text(each, 'size')}" for each in volumes]
+    return [f"PVC {text(each, 'claim')}, {text(each, 'size')}" for each in volumes]
