@@ -27,8 +27,7 @@ def test_a_loss_is_still_named_after_a_claim_has_been_bound():
 def test_the_fields_and_the_sentence_agree_before_and_after_approval(records, duration):
     story = Story()
     story.change("protectedenvironments", "default", keepDeleted=duration)
-    operator = Operator(story.world)
-    operator.keeping._history = replace(operator.keeping._history, keeps=records)
+    operator = Operator(story.world, history=records)
     disk(story.world)
     story.delete()
     pending = see(operator)
