@@ -120,7 +120,7 @@ def _commands() -> Iterator[str]:
 
 def _outputs() -> Iterator[str]:
     """Where we make the documents ourselves."""
-    with contextlib.redirect_stdout(io.StringIO()) as printed:
+    with contextlib.redirect_stdout(io.TextIOWrapper(io.BytesIO(), write_through=True)) as printed:
         program.main(
             [
                 "report",
@@ -132,7 +132,7 @@ def _outputs() -> Iterator[str]:
                 str(NOTE.parent / "stored/0fcfe43/decisions.log"),
             ]
         )
-    yield from (f"report: {name}" for name in json.loads(printed.getvalue())[0])
+    yield from (f"report: {name}" for name in json.loads(printed.buffer.getvalue())[0])
     yield from (f"doctor: findings.{field.name}" for field in fields(Finding))
 
 
