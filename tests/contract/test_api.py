@@ -219,7 +219,8 @@ async def test_what_no_change_request_can_hold_is_no_outage(api, server):
     words = 'ChangeRequest.kube-countersign.dev "x" is invalid: spec.requester.username: Too long: may not be more than 1024 bytes'
     server.answer("/changerequests", 422, {**status(422), "message": words})
     with pytest.raises(
-        WireError, match=f"People cannot sign for this change, so Countersign refuses it: {words}"
+        WireError,
+        match=f"no valid ChangeRequest can describe it. Ask your platform team for help: {words}",
     ):
         await ApiRequests(api, lambda: POSITION).create(change_request(), timeout=5)
     server.answer("/changerequests", 500, status(500))

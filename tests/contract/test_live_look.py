@@ -225,7 +225,7 @@ async def test_a_kind_that_may_not_be_read_names_the_role(look, server):
     server.answer("/applications/", 403, status(403))
     with pytest.raises(
         UnableError,
-        match=r'Only a person can grant it `get` on them, .*aggregate-to-webhook: "true"',
+        match=r'An administrator must grant it `get` on them, .*aggregate-to-webhook: "true"',
     ):
         await look.target(
             Target("argoproj.io", "v1alpha1", "applications", "web", "argocd"), timeout=5

@@ -178,7 +178,7 @@ async def test_a_watch_that_says_nothing_and_ends_is_no_sign_of_life(api, server
     """A proxy's empty 200, asked again and again, must not look as if all were well."""
     server.answer("watch=true", 200, b"", times=10**9)
     async with Site(api, world=world, stale_after=1.0).running() as site:
-        await until(lambda: "nothing was heard of" in unable(site.state))
+        await until(lambda: "has received nothing" in unable(site.state))
         assert len(server.asked) < 300, "and not as fast as the network carries it"
 
 
@@ -321,7 +321,7 @@ async def test_an_api_server_that_goes_silent_is_noticed_and_quiet_is_not_silenc
             assert not unable(state)
         await until(lambda: server.watching == 6)
         clock.jump += 31
-        assert "nothing was heard of" in unable(state)
+        assert "has received nothing" in unable(state)
         server.end_watches()
         await until(lambda: max(watches.ages().values()) < 9)
         assert not unable(state)

@@ -36,7 +36,7 @@ def errors(count):
 
 def test_an_identity_past_the_last_shard_is_refused_with_the_remedy():
     (error,) = errors(FULL)
-    assert "Too many agent names" in error
+    assert "more names than the API server can match" in error
     assert "group" in error
 
 

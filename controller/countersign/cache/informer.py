@@ -129,7 +129,9 @@ class Informer:
                 raise UnableError(f"{_plural(path)} are not synced yet.")
         silent = min(paths, key=lambda path: self._heard[path])
         if (age := self._clock.monotonic() - self._heard[silent]) > self._stale_after:
-            raise UnableError(f"nothing was heard of {_plural(silent)} for {age:.0f} s.")
+            raise UnableError(
+                f"the watch of {_plural(silent)} has received nothing for {age:.0f} s."
+            )
 
     async def _follow(self, path: str) -> None:
         pause, told = _FIRST_PAUSE, ""

@@ -73,12 +73,14 @@ class ApiLiveLook(ApiTargets):
         try:
             return await self._look(question, timeout)
         except TimeoutError as error:
-            raise UnableError("the live look at the cluster failed (its time was up).") from error
+            raise UnableError(
+                "the live read of the cluster failed (the API server was too slow)."
+            ) from error
         except ExceptionGroup as errors:
             if errors.split((ApiError, CountersignError, TimeoutError))[1] is not None:
                 raise
             raise UnableError(
-                f"the live look at the cluster failed ({_first(errors)})."
+                f"the live read of the cluster failed ({_first(errors)})."
             ) from errors
 
     async def _look(self, question: Question, timeout: float) -> Look:
@@ -149,7 +151,7 @@ class ApiLiveLook(ApiTargets):
         if abs(ahead) > _APART:
             which = "ahead of" if ahead > timedelta() else "behind"
             raise UnableError(
-                f"its node's clock is {abs(ahead).total_seconds():.0f} s {which} the API server's; set it right (NTP)."
+                f"its node's clock is {abs(ahead).total_seconds():.0f} s {which} the API server's; synchronise the clocks (NTP)."
             )
 
     async def _settings(
@@ -218,7 +220,7 @@ class ApiLiveLook(ApiTargets):
         page = await self._api.get(f"{API_ROOT}/approvals", query=query, timeout=timeout)
         if text(page, "metadata", "continue"):
             raise UnableError(
-                f"there are more than {_MOST_LISTED} approvals of {name}, which cannot all be looked at."
+                f"there are more than {_MOST_LISTED} approvals of {name}, which is too many to check."
             )
         return tuple(wire.parse_approval(item) for item in whole_list(page))
 

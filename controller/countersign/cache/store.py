@@ -94,7 +94,7 @@ class ClusterStore:
         for plural in _VITAL:
             if self._unreadable[plural]:
                 raise UnableError(
-                    f"{plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}."
+                    f"an administrator must correct or delete the {plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}."
                 )
         if self._snapshot is None:
             cluster = self._objects["namespaces"].get(_CLUSTER_NAMESPACE)

@@ -66,8 +66,8 @@ class ApiTargets:
         except ApiError as error:
             if error.status == _FORBIDDEN:
                 raise UnableError(
-                    f"Countersign may not read {target.kind}. Only a person can grant it `get` on them, by a ClusterRole "
-                    f'with the label {GROUP}/aggregate-to-webhook: "true" (it is gathered into countersign-webhook-listed).'
+                    f"Countersign may not read {target.kind}. An administrator must grant it `get` on them, by a ClusterRole "
+                    f'with the label {GROUP}/aggregate-to-webhook: "true" (it is aggregated into countersign-webhook-listed).'
                 ) from error
             raise UnableError(f"the target could not be read ({error}).") from error
 
@@ -85,7 +85,7 @@ class ApiTargets:
                 accept=METADATA_ONLY,
             )
         except (ApiError, WireError) as error:
-            raise UnableError(f"the claims could not be read ({error}).") from error
+            raise UnableError(f"the PVCs could not be read ({error}).") from error
         return tuple(name_of(claim) for claim in found)
 
     async def consumers(self, source: Reference, *, timeout: float) -> list[Consumer]:

@@ -31,7 +31,7 @@ from countersign.rbac.privileged_accounts import AT_LEAST
 from countersign.rbac.privileged_cache import LiveStrengths
 from countersign.webhook.annotations import saying, with_context
 
-_UNREGISTERED = "People can sign only for a registered agent. Ask the person you work for to register you: kubectl countersign add agent"
+_UNREGISTERED = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,7 @@ class Door:
                 )
                 return await self._judge(request, rows, look.snapshot, timeout)
         except TimeoutError as error:
-            raise UnableError("reading the rights of the account took too long.") from error
+            raise UnableError("reading the ServiceAccount's permissions took too long.") from error
 
     async def _judge(
         self, request: Request, rows: Sequence[Row], snapshot: Snapshot, timeout: float

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
+from countersign.api.sentences import AUDITED
 from countersign.decision.decide import Permit, Verdict, Withhold
 from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Request
@@ -53,7 +54,7 @@ def _recognised(who: Actor, answer: Answer, *, dry_run: bool) -> tuple[str, ...]
         or answer.reason is Reason.PENDING
     ):
         return ()
-    held = " (would be refused: an environment is in Audit mode)" if would else ""
+    held = f" ({AUDITED}: an environment is in Audit mode)" if would else ""
     return (
         f"countersign: recognised as agent {', '.join(who.identities)}, run by {', '.join(who.sponsors)}{held}",
     )

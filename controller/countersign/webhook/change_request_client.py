@@ -38,7 +38,7 @@ class ApiRequests:
             # Other people's policies may answer 422 too.
             if error.status == _INVALID and _BY_SCHEMA in str(error):
                 raise WireError(
-                    f"People cannot sign for this change, so Countersign refuses it: {error}"
+                    f"This change requires approval, but no valid ChangeRequest can describe it. Ask your platform team for help: {error}"
                 ) from error
             raise UnableError(f"no change request could be written ({error}).") from error
         return True

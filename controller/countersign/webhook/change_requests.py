@@ -150,7 +150,7 @@ class Opening:
             existing = await self._requests.get(name, timeout=timeout)
             if existing is not None and _is_same(existing, draft):
                 return Opened(existing, created=False)
-        raise UnableError("All possible names of the change request are taken.")
+        raise UnableError("All possible names for the change request are in use.")
 
     def _forget(self, facts: Facts) -> None:
         """Forget the requests that memory has now, and those from too long ago.

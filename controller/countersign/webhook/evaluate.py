@@ -78,20 +78,20 @@ class Parsers(Protocol):
 
 
 _NO_DEFAULT: Final = (
-    "Registration is closed, and the environment `default`, which says who may register people, is missing. "
-    "Restore it with `helm upgrade --set default.registration=Closed`, then ask again."
+    "Registering a Reviewer requires approval, but the ProtectedEnvironment `default`, which says who may approve that, is missing. "
+    "Restore it with `helm upgrade --set default.registration=Closed`, then retry."
 )
 
 _NO_ROOM: Final = (
-    "Too many agent names: the API server limits their number. "
-    "Name agents by a group, a glob or all accounts of a namespace, or remove identities that are no longer used."
+    "The AgentIdentities would list more names than the API server can match. "
+    "Name agents by a group, a glob or all ServiceAccounts of a namespace, or delete unused AgentIdentities."
 )
 
-_BY_A_CONTROLLER: Final = "countersign: after this update, a controller would delete the object, so the update needs signatures like a deletion"
+_BY_A_CONTROLLER: Final = "countersign: after this update, a controller would delete the object, so the update requires the same approval as a deletion"
 
-_UNADDRESSED: Final = "countersign: without its load balancer, the Service loses its address for good, so the update needs signatures like a deletion"
+_UNADDRESSED: Final = "countersign: without its load balancer, the Service permanently loses its address, so the update requires the same approval as a deletion"
 
-_NO_EFFECT: Final = "spec.whenAgentsCanImpersonate has no effect. Set spec.protectFrom to also hold back the people and accounts that an agent could impersonate."
+_NO_EFFECT: Final = "spec.whenAgentsCanImpersonate has no effect. Set spec.protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate."
 
 _LAST: Final = datetime.max.replace(tzinfo=UTC)
 

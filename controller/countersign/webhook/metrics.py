@@ -48,13 +48,13 @@ class PrometheusMetrics:
         )
         self._undecided = Counter(
             "countersign_undecided_total",
-            "Refusals because Countersign itself failed.",
+            "Denials because Countersign itself failed.",
             ["cause"],
             registry=self._registry,
         )
         self._unrecorded = Counter(
             "countersign_decisions_unrecorded_total",
-            "Decisions refused because the log could not be written.",
+            "Requests denied because the decision log could not be written.",
             registry=self._registry,
         )
         self._would_refuse = Counter(
@@ -65,7 +65,7 @@ class PrometheusMetrics:
         )
         self._by_rule = Counter(
             "countersign_rule_refusals_total",
-            "Requests of agents that a rule refused. Without dry runs.",
+            "Requests of agents that an agent rule denied. Without dry runs.",
             ["rule"],
             registry=self._registry,
         )

@@ -153,7 +153,9 @@ class Review:
 
     async def _validate_approval(self, request: Request, deadline: float) -> Answer:
         if request.object is None:
-            response = denial.unknown("The Approval is missing from the review.")
+            response = denial.unknown(
+                "The Approval is missing from the review. Report this to your platform team."
+            )
             return deny_without_verdict(self._outside, request, response)
         approval = self._outside.parsers.approval(request.object)
         return await self._approvals.check(request, approval, deadline)
