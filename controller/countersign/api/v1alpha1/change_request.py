@@ -112,9 +112,9 @@ class ChangeModel(Closed):
 
 
 class LossesModel(Closed):
-    """What nobody can rebuild.
+    """What the deletion destroys that manifests cannot recreate.
 
-    What is left out was not counted. The webhook counts again before it allows the change.
+    An omitted field was not counted. The webhook counts again before it allows the change.
     """
 
     volumes: Annotated[
@@ -128,7 +128,7 @@ class LossesModel(Closed):
 
 
 class RequesterModel(Closed):
-    """Who asked, and for whom."""
+    """Who requested the change, and who sponsors that requester."""
 
     username: Annotated[
         _Username, Field(description="The requester's name as the API server authenticated it.")
@@ -158,7 +158,7 @@ class RequesterModel(Closed):
 
 
 class ChangeRequestSpec(Closed):
-    """The change that was refused. Immutable, since people sign it."""
+    """The change that was denied. It is immutable, because approvals cover it."""
 
     cluster: ClusterModel
     operation: Annotated[
@@ -201,7 +201,7 @@ class ChangeRequestSpec(Closed):
 
 
 class SignatureModel(Closed):
-    """One person's signature that counts."""
+    """One reviewer's approval that counts."""
 
     reviewer: Annotated[_Name, Field(description="The Reviewer.")]
     key: Annotated[str, Field(max_length=63, description="The name of the key.")] = ""
@@ -211,7 +211,7 @@ class SignatureModel(Closed):
 class ReviewModel(Closed):
     """What reviewers read about the target.
 
-    The operator reads it once, when the request is new. Signatures do not cover it.
+    The operator reads it once, when the request is new. Approvals do not cover it.
     """
 
     at: Annotated[Time | None, Field(description="When the operator read it.")] = None
@@ -244,9 +244,9 @@ class ReviewModel(Closed):
 
 
 class ChangeRequestStatus(Status):
-    """What the operator has seen of this request.
+    """The observed state of this request.
 
-    Nobody else writes it. It can end a round, and never allows anything.
+    Only the operator writes it. It can end a request, but never allows a change.
     """
 
     impact: Annotated[
