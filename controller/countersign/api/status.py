@@ -52,9 +52,9 @@ class RequestProgress(NamedTuple):
 
 def read_progress(status: JsonObject) -> RequestProgress:
     outcome = text(status, "outcome")
-    is_reconciled = "message" in status and outcome in tuple(Outcome)
+    is_default = outcome == Outcome.PENDING and "message" not in status
     return RequestProgress(
-        Outcome(outcome) if is_reconciled else None,
+        Outcome(outcome) if outcome in tuple(Outcome) and not is_default else None,
         has_losses="losses" in status,
         has_retention="kept" in status,
         has_review="review" in status,
@@ -64,6 +64,11 @@ def read_progress(status: JsonObject) -> RequestProgress:
 def copy_impact(status: JsonObject) -> Json:
     """The fields that say what a deletion removes and retains."""
     return {key: status[key] for key in _IMPACT_FIELDS if key in status}
+
+
+def read_incident(status: JsonObject) -> str:
+    """The ID of the latest lockdown in the status of a ProtectedEnvironment; "" without one."""
+    return text(status, "lockdown", "incident")
 
 
 def read_cause(status: JsonObject) -> Cause | None:

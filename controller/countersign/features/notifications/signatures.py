@@ -6,15 +6,18 @@ The time of the last one stands in their status, so that teams see who no longer
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import timedelta
 from typing import Final
 
+from countersign.api.v1alpha1.approval import parse_approval
 from countersign.decision.snapshot import Snapshot
 from countersign.features.notifications.messages import signed_in_your_name
 from countersign.features.notifications.outbox import Outbox
 from countersign.features.notifications.recipients import AddressBook
 from countersign.kube.api import ApiError, Clock
-from countersign.kube.document import JsonObject, name_of, text
+from countersign.kube.document import JsonObject
+from countersign.kube.errors import WireError
 from countersign.kube.times import render_time
 from countersign.operator.reports import Report
 from countersign.operator.status import StatusBoard
@@ -35,7 +38,9 @@ class SignaturesTold:
     def observe(self, event: str, document: JsonObject) -> None:
         """Take an event on an Approval."""
         if event == "ADDED":
-            self._new[name_of(document)] = text(document, "spec", "changeRequest")
+            with suppress(WireError):  # an unreadable Approval counts for nothing
+                approval = parse_approval(document)
+                self._new[approval.meta.name] = approval.change_request
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Raises the last ApiError at the end."""

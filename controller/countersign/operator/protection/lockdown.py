@@ -11,12 +11,13 @@ from dataclasses import asdict, replace
 from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, VERSION
+from countersign.api.status import read_incident
 from countersign.api.types import Lockdown, ProtectedEnvironment, Target
 from countersign.decision.emergency import unlifted
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import text
+from countersign.kube.document import mapping
 from countersign.operator.events import ApiNotices
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.protection.diff import Repair
@@ -112,7 +113,7 @@ class Tampering:
         except ApiError as error:
             _log.error("the lockdown %s is not in force yet: %s", lockdown.incident, error)
             return
-        if text(answer, "status", "lockdown", "incident") != lockdown.incident:
+        if read_incident(mapping(answer, "status")) != lockdown.incident:
             _log.error(_TAKEN_OUT, lockdown.incident)
             record(self._records, self._clock, lockdownTakenOut=written)
             return
