@@ -97,7 +97,7 @@ def test_an_api_server_that_does_not_ask_is_worse(operator):
     operator.api.warnings = ('299 - "somebody else\'s"',)
     in_force = look(operator, None, None)
     assert (in_force["status"], in_force["reason"]) == ("False", "WebhookNotAsked")
-    assert in_force["message"].startswith("AGENTS ARE NOT HELD")
+    assert in_force["message"].startswith("AGENTS ARE NOT RESTRICTED")
 
 
 def test_a_new_installation_is_in_force_once_the_webhook_answers():

@@ -21,7 +21,7 @@ class Outcome(StrEnum):
 
 
 class Use(StrEnum):
-    """Whether the target of a deletion is in use. The gravest comes first."""
+    """Whether the target of a deletion is in use. The most significant comes first."""
 
     MOUNTED = "Mounted"
     SERVING = "Serving"

@@ -109,7 +109,7 @@ class Outage:
             return Condition("InForce", holds=True, reason="WebhookAnswers", message=message)
         if fault == _NOT_ASKED:
             return _not_in_force(
-                "WebhookNotAsked", f"AGENTS ARE NOT HELD since {self._since}: {fault}"
+                "WebhookNotAsked", f"AGENTS ARE NOT RESTRICTED since {self._since}: {fault}"
             )
         return _not_in_force(
             "WebhookUnreachable",

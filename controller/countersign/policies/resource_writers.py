@@ -16,6 +16,7 @@ from countersign.api.names import (
     GROUP,
     LABEL_AGENT,
 )
+from countersign.api.sentences import OPERATOR_OWNS_STATUS
 from countersign.kube.cel import every, literal, negated, some
 from countersign.policies.matching import USERNAME, is_human
 from countersign.policies.objects import (
@@ -83,7 +84,7 @@ def record_policies(site: Site) -> list[Guard]:
             ),
             refusal(
                 some(negated(has_subresource("status")), by_operator, SUSPENDS),
-                "Only Countersign's operator writes the status of its objects. Change the spec instead.",
+                f"{OPERATOR_OWNS_STATUS} of its objects. Change the spec instead.",
             ),
             SUSPENSION_STAYS,
             refusal(

@@ -177,7 +177,7 @@ class BypassModel(Closed):
 
 
 class AgentIdentityStatus(Status):
-    """What the operator has seen of this agent. `kubectl countersign doctor` explains it."""
+    """The observed state of this agent. `kubectl countersign doctor` explains it."""
 
     bypasses: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...],

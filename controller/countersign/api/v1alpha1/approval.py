@@ -67,7 +67,7 @@ class ApprovalSpec(Closed):
 
 
 class ApprovalStatus(Status):
-    """What the operator has seen of this signature."""
+    """Whether this Approval counts, as the operator has observed."""
 
 
 APPROVAL = Kind(

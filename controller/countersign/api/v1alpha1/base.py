@@ -185,7 +185,7 @@ class ConditionModel(Closed):
 
 
 class Status(Closed):
-    """What the operator has seen. Nothing is allowed by it."""
+    """The state that the operator has observed. It never allows a change."""
 
     conditions: Annotated[
         tuple[ConditionModel, ...],

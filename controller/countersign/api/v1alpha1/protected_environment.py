@@ -1,4 +1,4 @@
-"""ProtectedEnvironment: what is protected, from whom, by how many signatures."""
+"""ProtectedEnvironment: what is protected, from whom, and how many approvals a change needs."""
 
 from datetime import timedelta
 from typing import Annotated, Final, Literal
@@ -122,7 +122,7 @@ class NamespacesModel(Closed):
 
 
 class ApprovalRulesModel(Closed):
-    """Who must sign, and how long that holds."""
+    """Who must approve, and for how long an approval is valid."""
 
     required: Annotated[
         StrictInt, Field(ge=1, le=20, description="How many reviewers must approve.")
@@ -172,7 +172,7 @@ Incident = Annotated[str, Field(min_length=1, max_length=32, pattern=DNS_LABEL)]
 
 
 class GlassModel(Closed):
-    """An announcement that people need no signatures for an hour."""
+    """Break-glass: an announcement that people need no approval for one hour."""
 
     since: Annotated[
         Time, Field(alias="from", description="When break-glass begins. It ends after one hour.")
@@ -192,9 +192,9 @@ class GlassModel(Closed):
 
 
 class LockdownModel(Closed):
-    """Somebody tampered with a guard.
+    """Somebody tampered with Countersign's admission policies or webhook configuration.
 
-    Agents are refused every guarded change until spec.lockdownLifted names the incident.
+    All protected changes by agents are denied until spec.lockdownLifted names the incident.
     """
 
     incident: Annotated[
@@ -218,7 +218,7 @@ class LockdownModel(Closed):
 
 
 class ProtectedEnvironmentSpec(Closed):
-    """What is protected, from whom, by how many signatures."""
+    """What is protected, from whom, and how many approvals a change needs."""
 
     namespaces: Annotated[
         NamespacesModel,
@@ -325,9 +325,9 @@ class ProtectedEnvironmentSpec(Closed):
 
 
 class ProtectedEnvironmentStatus(Status):
-    """What the operator has seen of this environment.
+    """The observed state of this environment.
 
-    Decisions read only `lockdown`, which can refuse requests but never allow one.
+    Decisions read only `lockdown`, which can deny requests but never allow one.
     """
 
     lockdown: Annotated[

@@ -42,7 +42,7 @@ _FEW_NEW_KEYS: Final = {
 
 
 class KeyModel(Closed):
-    """A public key that this person signs with."""
+    """A public key with which this person approves."""
 
     name: Annotated[
         str,
@@ -66,7 +66,7 @@ class KeyModel(Closed):
 
 
 class ReviewerSpec(Closed):
-    """Who this person is to the API server, and the keys that only this person holds."""
+    """A person's Kubernetes usernames, teams and public keys."""
 
     usernames: Annotated[
         tuple[Username, ...],
@@ -106,7 +106,7 @@ class ReviewerSpec(Closed):
 
 
 class ReviewerStatus(Status):
-    """What the operator has seen of this person's keys."""
+    """The observed state of this person's keys."""
 
     last_signed: Annotated[
         Time | None,

@@ -110,7 +110,7 @@ def test_contents_of_secrets_can_be_left_out():
     own = {"labels": {LABEL_AGENT: "kiro"}, "annotations": {ANNOTATION_CREATED_BY: KIRO}}
     kept.create("key", "secrets", data={"a": "old"}, **own)
     assert kept.delete("key", "secrets")["warnings"] == [
-        "countersign: nobody can undo this: the contents of Secrets are not kept"
+        "countersign: this change cannot be undone: the contents of Secrets are not kept"
     ]
     assert (kept.world.listed("secrets"), kept.step().action) == ([], "cannot")
 

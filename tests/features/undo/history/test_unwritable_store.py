@@ -148,7 +148,7 @@ def test_a_deletion_that_has_begun_waits_unless_waiting_cannot_help(kept, by, er
         with pytest.raises(ReviewRefused):
             kept.delete(by=by)
     else:
-        assert "nobody can undo this" in kept.delete(by=by)["warnings"][0]
+        assert "this change cannot be undone" in kept.delete(by=by)["warnings"][0]
 
 
 def test_retries_while_secrets_are_denied_leave_one_whole_entry(kept):

@@ -43,7 +43,7 @@ class EntryWriter:
         self._unsealed: dict[object, JsonObject] = {}
         self._counted = Counter(
             "countersign_history_changes_total",
-            "Changes for the history, by whether they were kept.",
+            "Changes for the history, by whether they were recorded.",
             ["kept"],
             registry=registry,
         )

@@ -20,7 +20,7 @@ from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
-from countersign.api.status import read_conditions, read_retention
+from countersign.api.status import read_conditions, read_progress, read_retention
 from countersign.api.types import ChangeRequest, ProtectedEnvironment
 from countersign.cache.views import State
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
@@ -97,9 +97,10 @@ class Recorder:
             lost = "" if request.dry_run or is_eviction else await self._record(request)
         except UnableError as error:
             raise ReviewRefused(
-                f"Countersign cannot keep it now: {error}", HTTPStatus.SERVICE_UNAVAILABLE
+                f"Countersign cannot record this change for undo now: {error}",
+                HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
-        warnings = (f"countersign: nobody can undo this: {lost}",) if lost else ()
+        warnings = (f"countersign: this change cannot be undone: {lost}",) if lost else ()
         return Reply(
             HTTPStatus.OK,
             encode(request.uid, Answer(allowed=True, reason=Reason.NOT_GUARDED, warnings=warnings)),
@@ -301,7 +302,7 @@ class Recorder:
 
 def _is_followed(request: Request, status: JsonObject) -> bool:
     """The operator says `Approved` only once the API servers show us what goes."""
-    return not takes_others_along(request.kind) or text(status, "outcome") in _READY
+    return not takes_others_along(request.kind) or read_progress(status).outcome in _READY
 
 
 def _is_promised(status: JsonObject) -> bool:
