@@ -4,7 +4,9 @@ after the operator has written its fields.
 What they compare: `kubectl diff` is the three-way patch (or the
 server-side apply) of Argo CD as a dry run; Argo CD's own three-way merge of custom kinds never asks
 the server (gitops-engine, pkg/diff/diff.go, threeWayMergePatch); Flux compares its dry run with the
-live object (fluxcd/pkg, ssa/manager_diff.go, hasDrifted). The cases are steps of one story.
+live object (fluxcd/pkg, ssa/manager_diff.go, hasDrifted).
+
+The test at the end runs these steps in order.
 """
 
 import json
@@ -203,7 +205,7 @@ TOOLS = {
 }
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def site(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("gitops") / "cluster") as cluster:
         user = cluster.new_service_account("gitops", "cluster-admin", namespace="gitops")
@@ -212,15 +214,7 @@ def site(tmp_path_factory):
         yield Site(cluster, user, values)
 
 
-OTHER = pytest.mark.nightly(reason="Argo CD's other way of applying")
-
-
-@pytest.fixture(params=["client-side", pytest.param("server-side", marks=OTHER), "Flux"])
-def tool(request, site):
-    return TOOLS[str(request.param)](site)
-
-
-def test_1_the_page_on_gitops_installs_and_comes_again(site):
+def install_as_documented(site):
     """docs/gitops.md, as the account of a GitOps tool. `kubectl diff` at its end finds nothing."""
     given = site.cluster.paths.state / "gitops-values.json"
     given.write_text(json.dumps(site.values))
@@ -231,7 +225,7 @@ def test_1_the_page_on_gitops_installs_and_comes_again(site):
         assert differing == ""
 
 
-def test_2_the_drift_that_is_there_is_seen(site, tool):
+def check_real_drift_is_detected(site, tool):
     """So that an empty diff says something."""
     before = site.cluster.api.get(DEFAULT)["spec"]["ownWork"]
     site.cluster.api.patch(DEFAULT, {"spec": {"ownWork": "1h"}})
@@ -239,7 +233,7 @@ def test_2_the_drift_that_is_there_is_seen(site, tool):
     site.cluster.api.patch(DEFAULT, {"spec": {"ownWork": before}})
 
 
-def test_3_the_operator_writes_what_is_its_own(site):
+def let_operator_write_its_fields(site):
     """Guards, certificate, status, labels; the authorizer's files; registration closed by the first
     approval; a new key; a repair.
     """
@@ -277,7 +271,7 @@ def _bundle(cluster):
     return str(hooks[0]["clientConfig"].get("caBundle", "")) if hooks else ""
 
 
-def test_4_no_tool_sees_drift_and_each_syncs_unsigned(site, tool):
+def check_sync_needs_no_approval_and_shows_no_drift(site, tool):
     """Definitions and all, with every guard in force, as a ServiceAccount."""
     manifests = site.manifests()
     assert tool.sync(manifests) == "", "taking over from the tool before"
@@ -288,7 +282,7 @@ def test_4_no_tool_sees_drift_and_each_syncs_unsigned(site, tool):
     assert site.cluster.api.get(DEFAULT)["spec"]["registration"] == "Closed"
 
 
-def test_5_only_what_weakens_is_held(site, tool):
+def check_only_weakening_requires_approval(site, tool):
     stricter = site.manifests(protectFrom="Everyone", approvals={"required": 2})
     assert tool.sync(stricter) == ""
 
@@ -316,7 +310,7 @@ def test_5_only_what_weakens_is_held(site, tool):
     ).passed()
 
 
-def test_6_another_versions_definitions_are_left_to_its_operator(site, tmp_path):
+def check_crds_are_left_to_the_operator(site, tmp_path):
     """Argo CD leaves them out (docs/gitops.md), Flux goes by their annotation; all else is
     synced.
     """
@@ -355,7 +349,7 @@ def ignoring_differences(site, manifest):
     return dict(copy)
 
 
-def test_7_what_gitops_prunes_leaves_the_definitions(site):
+def check_pruning_leaves_the_crds(site):
     """By their own annotations; and were they not heeded, the guards refuse."""
     for each in site.manifests():
         if each["kind"] == "CustomResourceDefinition":
@@ -370,3 +364,18 @@ def test_7_what_gitops_prunes_leaves_the_definitions(site):
                 "DELETE", site.url(each), params={"dryRun": "All"}
             )
             assert not answer.ok
+
+
+@pytest.mark.timeout(900)
+def test_gitops_tools_install_and_sync_the_chart_without_drift(site, tmp_path):
+    tools = [create_tool(site) for create_tool in TOOLS.values()]
+    install_as_documented(site)
+    for tool in tools:
+        check_real_drift_is_detected(site, tool)
+    let_operator_write_its_fields(site)
+    for tool in tools:
+        check_sync_needs_no_approval_and_shows_no_drift(site, tool)
+    for tool in tools:
+        check_only_weakening_requires_approval(site, tool)
+    check_crds_are_left_to_the_operator(site, tmp_path)
+    check_pruning_leaves_the_crds(site)

@@ -53,7 +53,7 @@ def traces(cluster, namespace):
     return sorted(each for each in found if "countersign" in each or "helm" in each)
 
 
-def test_1_a_second_release_is_refused_by_name(own):
+def test_second_release_is_rejected_with_the_name_of_the_first(own):
     answer = helm(
         own,
         "install",
@@ -69,7 +69,7 @@ def test_1_a_second_release_is_refused_by_name(own):
     assert not own.api.exists(path("namespaces", "elsewhere"))
 
 
-def test_2_a_refused_upgrade_changes_nothing(own):
+def test_upgrade_with_invalid_values_changes_nothing(own):
     before = traces(own, NAMESPACE)
     refused = (
         ({"requestTLL": "1h"}, "requestTLL"),
@@ -87,7 +87,7 @@ def test_2_a_refused_upgrade_changes_nothing(own):
 # --- the self-test ----------------------------------------------------------------------------
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def hooks(own):
     """What `helm test` makes besides the pod."""
     made = Chart(own.paths.bin / "helm").hooks(without_a_name(own))
@@ -129,14 +129,14 @@ def left(cluster):
 @pytest.mark.usefixtures("hooks")
 class TestSelfTest:
     @pytest.mark.nightly(reason="what else the self-test tells apart")
-    def test_3_it_passes_where_protection_is_in_force(self, own):
+    def test_selftest_passes_when_protection_is_active(self, own):
         ran = selftest(own)
         assert (ran.returncode, ran.stderr) == (0, ""), ran.stdout + ran.stderr
         assert ran.stdout.startswith("IN FORCE after ")
         assert len(ran.stdout.splitlines()) == 1
         assert left(own) == []
 
-    def test_8_an_agent_cannot_use_it_to_make_agents(self, own):
+    def test_agent_cannot_use_the_selftest_account_to_create_identities(self, own):
         """The account that makes identities is no agent's to become."""
         answer = own.api_as("rogue").request(
             "POST",
@@ -149,10 +149,7 @@ class TestSelfTest:
 # --- before there is anything -----------------------------------------------------------------
 
 
-def test_91_a_namespace_of_agents_is_refused(own):
-    assert helm(own, "uninstall", RELEASE).returncode == 0
-    own.stop_operator()
-    own.stop_webhook()
+def check_namespace_of_agents_is_rejected(own):
     own.api.create(path("namespaces"), {"metadata": {"name": "sandbox"}})
     subjects = [{"kind": "ServiceAccount", "namespace": "sandbox", "name": "*"}]
     sandboxed = own.identity("sandboxed", subjects)
@@ -171,7 +168,7 @@ def test_91_a_namespace_of_agents_is_refused(own):
     assert traces(own, "sandbox") == []
 
 
-def test_93_installed_it_is_in_force_within_a_minute(own):
+def check_protection_is_active_within_a_minute(own):
     """With the agents there first; and in a namespace of any name, were it not for the accounts of
     this harness.
     """
@@ -195,3 +192,12 @@ def test_93_installed_it_is_in_force_within_a_minute(own):
     assert AGENT_ACCOUNT not in json.dumps(
         own.api.list(path("serviceaccounts", namespace=NAMESPACE))
     ), "only while the test runs"
+
+
+def test_install_rejects_a_namespace_of_agents_and_elsewhere_protects_within_a_minute(own):
+    """It leaves Countersign installed, as the other tests expect."""
+    assert helm(own, "uninstall", RELEASE).returncode == 0
+    own.stop_operator()
+    own.stop_webhook()
+    check_namespace_of_agents_is_rejected(own)
+    check_protection_is_active_within_a_minute(own)

@@ -40,7 +40,7 @@ def name_the_image(cluster):
         )
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="class")
 def seconds(cluster):
     """From `helm install` to in force, on a cluster where the agents' identities were there
     before.
@@ -68,7 +68,7 @@ def seconds(cluster):
         cluster.reset_values()
 
 
-def test_0_what_is_signed_for_is_deleted(cluster):
+def test_approved_namespace_deletion_is_executed(cluster):
     """The main job, through the chart's own Service and pods."""
     name, request = cluster.approved_deletion()
     cluster.delete_namespace("kiro", name).passed()
@@ -76,37 +76,39 @@ def test_0_what_is_signed_for_is_deleted(cluster):
     cluster.wait_for(request, "Executed")
 
 
-def test_1_no_other_value_is_needed_and_it_is_in_force_within_a_minute(cluster, seconds):
-    print(f"\nfrom helm install to in force: {seconds:.1f} s")
-    message = str(
-        cluster.api_as("kiro")
-        .request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
-        .body["message"]
-    )
-    assert f'namespace "agents" on {cluster_name(cluster.uid)} ' in message
-    assert seconds <= IN_FORCE_WITHIN
+class TestInstallWithOnlyAnImage:
+    def test_install_with_only_an_image_protects_within_a_minute(self, cluster, seconds):
+        print(f"\nfrom helm install to in force: {seconds:.1f} s")
+        message = str(
+            cluster.api_as("kiro")
+            .request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
+            .body["message"]
+        )
+        assert f'namespace "agents" on {cluster_name(cluster.uid)} ' in message
+        assert seconds <= IN_FORCE_WITHIN
 
-
-@pytest.mark.usefixtures("seconds")
-@pytest.mark.parametrize(
-    "flags",
-    [
-        pytest.param((), id="as documented"),
-        # The flag that everybody knows: it fails where a hook is not named as its pod.
-        pytest.param(
-            ("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")
-        ),
-    ],
-)
-def test_2_helm_test_passes_and_leaves_nothing(cluster, flags):
-    began = time.monotonic()
-    answer = helm(cluster, "test", RELEASE, *flags)
-    print(f"\nhelm test: {time.monotonic() - began:.1f} s\n{answer.stdout}{answer.stderr}")
-    assert answer.returncode == 0, answer.stdout + answer.stderr
-    assert "IN FORCE after " in answer.stdout + answer.stderr
-    waiting.until(
-        lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster))
+    @pytest.mark.usefixtures("seconds")
+    @pytest.mark.parametrize(
+        "flags",
+        [
+            pytest.param((), id="as documented"),
+            # The flag that everybody knows: it fails where a hook is not named as its pod.
+            pytest.param(
+                ("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")
+            ),
+        ],
     )
+    def test_helm_test_passes_and_cleans_up(self, cluster, flags):
+        began = time.monotonic()
+        answer = helm(cluster, "test", RELEASE, *flags)
+        print(f"\nhelm test: {time.monotonic() - began:.1f} s\n{answer.stdout}{answer.stderr}")
+        assert answer.returncode == 0, answer.stdout + answer.stderr
+        assert "IN FORCE after " in answer.stdout + answer.stderr
+        waiting.until(
+            lambda: not left(cluster),
+            "all of the test was to go",
+            explain=lambda: str(left(cluster)),
+        )
 
 
 def left(cluster):

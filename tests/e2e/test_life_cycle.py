@@ -1,6 +1,6 @@
 """Installing, upgrading, rolling back; and uninstalling by whom it is refused to, whole or in part.
 
-The cases are steps of one story, on a control plane of its own.
+The test at the end runs these steps in order, on a control plane of its own.
 """
 
 import json
@@ -26,7 +26,7 @@ pytestmark = [
 ]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def own(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("life") / "cluster") as cluster:
         yield cluster
@@ -48,7 +48,7 @@ def in_force(cluster):
     cluster.delete_namespace("rogue", cluster.namespace("guarded")).held()
 
 
-def test_1_the_operator_brings_its_own_definitions(own, tmp_path):
+def install_chart_with_other_crds(own, tmp_path):
     """Installed by a chart of another version, where agents are at work already."""
     own.namespace("before", user="rogue")
     values = own.paths.state / "given.json"
@@ -67,13 +67,13 @@ def test_1_the_operator_brings_its_own_definitions(own, tmp_path):
     )
 
 
-def test_2_the_page_on_upgrades_goes_through_and_keeps_what_was_given(own):
+def upgrade_as_documented(own):
     _life.typed(own, "alice", "docs/upgrade.md", section="Upgrade")
     assert own.api.get(DEFAULT)["spec"]["ownWork"] == "3h"
     in_force(own)
 
 
-def test_3_rollbacks_work_also_with_everything_dead_and_one_that_changes_nothing(own):
+def roll_back_with_processes_down(own):
     _life.stop_processes(own)
     for target in ("1", str(number(own) + 1), str(number(own) + 2)):
         done = _life.release(own, "alice", "rollback", target)
@@ -110,9 +110,7 @@ def attempts(cluster):
     }
 
 
-@pytest.mark.parametrize("alive", [True, False], ids=["processes alive", "processes dead"])
-@pytest.mark.parametrize("profile", ["standard", "hardened"])
-def test_4_an_agent_uninstalls_nothing_not_even_a_part(own, profile, alive):
+def check_agent_cannot_uninstall(own, profile, alive):
     """As cluster-admin, with Helm at hand."""
     if chart.values(own.paths).get("profile", "standard") != profile:
         own.reconfigure(profile=profile)
@@ -139,7 +137,7 @@ def test_4_an_agent_uninstalls_nothing_not_even_a_part(own, profile, alive):
         own.wait_in_force()
 
 
-def test_5_under_people_helm_is_told_no_about_default_and_finishes_the_second_time(own):
+def uninstall_under_protect_from_people(own):
     """docs/upgrade.md. Everything else is gone after the first, so nothing stands in anybody's
     way.
     """
@@ -168,3 +166,14 @@ def test_5_under_people_helm_is_told_no_about_default_and_finishes_the_second_ti
     assert {
         each for each in rest if each.split()[0] != "namespaces" and f" {NAMESPACE}/" not in each
     } == set(), rest
+
+
+@pytest.mark.timeout(900)
+def test_release_is_upgraded_and_rolled_back_and_only_a_human_uninstalls_it(own, tmp_path):
+    install_chart_with_other_crds(own, tmp_path)
+    upgrade_as_documented(own)
+    roll_back_with_processes_down(own)
+    for profile in ("standard", "hardened"):
+        check_agent_cannot_uninstall(own, profile, alive=True)
+        check_agent_cannot_uninstall(own, profile, alive=False)
+    uninstall_under_protect_from_people(own)

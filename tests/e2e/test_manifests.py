@@ -23,7 +23,7 @@ MANIFEST = FOLDER / "countersign.yaml"
 COMMANDS = re.findall(r"^#     kubectl (.*)$", MANIFEST.read_text(), re.MULTILINE)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def own(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("manifests") / "cluster") as cluster:
         yield cluster
@@ -38,7 +38,7 @@ def kubectl(cluster, command):
     return answer.stdout
 
 
-def test_1_the_three_commands(own):
+def install_with_documented_commands(own):
     assert [command.split()[0] for command in COMMANDS] == ["apply", "wait", "apply"]
     for command in COMMANDS:
         kubectl(own, command)
@@ -49,7 +49,7 @@ def test_1_the_three_commands(own):
     refused.held()
 
 
-def test_2_applying_again_changes_nothing(own):
+def check_reapplying_changes_nothing(own):
     """Nothing in the file is what the operator or a controller writes: who applies it from a
     repository sees no drift.
     """
@@ -58,7 +58,7 @@ def test_2_applying_again_changes_nothing(own):
         assert (difference.returncode, difference.stdout) == (0, ""), difference.stderr
 
 
-def test_3_the_hardened_one_in_its_place(own):
+def switch_to_hardened_and_back(own):
     kubectl(own, "apply --server-side -f deploy/manifests/countersign-hardened.yaml")
     ours = yaml.safe_load_all((FOLDER / "countersign-hardened.yaml").read_text())
     assert {obj["kind"] for obj in ours} >= {
@@ -71,7 +71,7 @@ def test_3_the_hardened_one_in_its_place(own):
     own.wait_in_force()
 
 
-def test_4_an_agent_deletes_none_of_it_and_a_person_all(own):
+def check_only_a_human_can_uninstall(own):
     refused = own.kubectl(
         "rogue",
         "delete",
@@ -97,3 +97,10 @@ def test_4_an_agent_deletes_none_of_it_and_a_person_all(own):
         timeout=20,
     )
     own.delete_namespace("rogue", name).passed()
+
+
+def test_manifests_can_be_installed_reapplied_switched_and_deleted(own):
+    install_with_documented_commands(own)
+    check_reapplying_changes_nothing(own)
+    switch_to_hardened_and_back(own)
+    check_only_a_human_can_uninstall(own)

@@ -21,7 +21,7 @@ pytestmark = [
 HOME = path("namespaces", NAMESPACE)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def own(tmp_path_factory):
     with _life.bare_cluster(tmp_path_factory.mktemp("reinstalling") / "cluster") as cluster:
         yield cluster
@@ -47,7 +47,7 @@ def in_force(cluster):
     cluster.wait_in_force()
 
 
-def test_1_another_version_is_installed_after_an_uninstallation(own, tmp_path):
+def reinstall_another_version(own, tmp_path):
     """Helm 4 applies the definitions each time, and fails where another owner has changed them."""
     another = _life.with_other_definitions(tmp_path)
     helm_install(own, another)
@@ -67,7 +67,7 @@ def test_1_another_version_is_installed_after_an_uninstallation(own, tmp_path):
     waiting.until(brought, "the operator was to bring its definitions again", timeout=30)
 
 
-def test_2_the_namespace_is_deleted_after_the_release(own):
+def delete_namespace_after_uninstalling(own):
     """As one line: people do not wait for the garbage collector."""
     refused = own.kubectl("alice", "delete", "namespace", NAMESPACE)
     assert refused.returncode != 0
@@ -85,7 +85,7 @@ def test_2_the_namespace_is_deleted_after_the_release(own):
         )
 
 
-def test_3_the_script_leads_out_where_the_namespace_went_first(own, tmp_path):
+def recover_after_namespace_was_deleted_first(own, tmp_path):
     """From an older version, which let it go.
 
     And kubectl asks before each deletion, by this person's defaults.
@@ -134,3 +134,10 @@ def left(cluster):
         for each in Inventory.of(cluster.api).ours
         if not is_kept(each) or "kube-countersign.dev" in each
     }
+
+
+@pytest.mark.timeout(900)
+def test_countersign_can_be_reinstalled_and_removed_in_either_order(own, tmp_path):
+    reinstall_another_version(own, tmp_path)
+    delete_namespace_after_uninstalling(own)
+    recover_after_namespace_was_deleted_first(own, tmp_path)

@@ -36,18 +36,24 @@ def short_sighted(cluster):
 
 @needs_processes
 class TestAReplicaThatIsOutOfTouch:
+    @pytest.fixture(autouse=True)
+    def ready_replica(self, short_sighted):
+        proxy, extra = short_sighted
+        proxy.thaw()
+        waiting.until(extra.ready, "the replica was to be ready", timeout=20)
+
     def ask(self, cluster, extra, name):
         return extra.review(deletion_review(cluster.api.get(path("namespaces", name))))["response"]
 
     @pytest.mark.nightly(reason="a replica is watched for seven seconds in which nothing happens")
-    def test_1_it_stays_in_touch_while_nothing_happens(self, short_sighted):
+    def test_cache_stays_fresh_while_the_cluster_is_idle(self, short_sighted):
         _, extra = short_sighted
         deadline = time.monotonic() + 7
         while time.monotonic() < deadline:
             assert extra.ready()
             time.sleep(0.2)
 
-    def test_2_silent_watches_end_its_readiness_and_every_allow(self, cluster, short_sighted):
+    def test_silent_watches_make_the_replica_unready_and_deny(self, cluster, short_sighted):
         proxy, extra = short_sighted
         name, _ = cluster.approved_deletion()
         assert self.ask(cluster, extra, name)["allowed"] is True
@@ -63,7 +69,7 @@ class TestAReplicaThatIsOutOfTouch:
         waiting.until(extra.ready, "the replica was to be in touch again", timeout=10)
         assert self.ask(cluster, extra, name)["allowed"] is True
 
-    def test_3_dropped_connections_are_made_again(self, cluster, short_sighted):
+    def test_dropped_watch_connections_are_reestablished(self, cluster, short_sighted):
         proxy, extra = short_sighted
         name = cluster.namespace("precious")
         for _ in range(3):
@@ -80,7 +86,7 @@ class TestAReplicaThatIsOutOfTouch:
             "the replica was to see what is new",
         )
 
-    def test_4_an_api_server_that_answers_nothing_is_a_refusal_in_time(
+    def test_unresponsive_api_server_causes_a_denial_before_the_timeout(
         self, cluster, short_sighted
     ):
         proxy, extra = short_sighted

@@ -11,8 +11,7 @@ from tests.controlplane.people import service_account
 from tests.e2e import _life
 
 
-@pytest.fixture(scope="module", autouse=True)
-def begun_anew(cluster):
+def reinstall_without_records(cluster):
     """Countersign installed as if for the first time: the people are registered, nothing was ever
     asked or approved.
 
@@ -37,47 +36,59 @@ def register(cluster, body, user="admin"):
     return cluster.api_as(user).request("POST", REVIEWERS, body)
 
 
-class TestTheLatch:
-    """In the order of an installation's life."""
+def check_registering_requires_approval(cluster):
+    for user in ("admin", "alice"):
+        request = register(cluster, newcomer(cluster), user).held()
+        assert cluster.request(request)["operation"] == "CREATE"
 
-    def test_1_registration_is_open_at_first(self, cluster):
-        assert cluster.api.get(DEFAULT)["spec"].get("registration") != "Closed"
-        register(cluster, newcomer(cluster)).passed()
 
-    def test_2_the_first_approved_change_closes_it_for_good_once_each_environment_has_people(
-        self, cluster
+def is_registration_closed(cluster):
+    return cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed"
+
+
+def wait_until_registration_is_closed(cluster):
+    waiting.until(
+        lambda: is_registration_closed(cluster), "the operator was to close registration for good"
+    )
+
+
+def test_first_approval_closes_registration_once_every_environment_has_reviewers(cluster):
+    reinstall_without_records(cluster)
+    assert not is_registration_closed(cluster)
+    register(cluster, newcomer(cluster)).passed()
+
+    name = cluster.namespace("first")
+    request = cluster.delete_namespace("kiro", name).held()
+    lonely = unique("lonely")
+    with cluster.api.kept(
+        ENVIRONMENTS,
+        environment(lonely, lonely, "Agents", approvals={"required": 1, "teams": [lonely]}),
     ):
-        name = cluster.namespace("first")
-        request = cluster.delete_namespace("kiro", name).held()
-        lonely = unique("lonely")
-        with cluster.api.kept(
-            ENVIRONMENTS,
-            environment(lonely, lonely, "Agents", approvals={"required": 1, "teams": [lonely]}),
-        ):
-            cluster.approve(request)
-            cluster.delete_namespace("kiro", name, dry_run=True).passed()
-            # Not yet: nobody could sign for the first person of that team.
-            register(cluster, newcomer(cluster)).passed()
-        self.held_now(cluster)
-        waiting.until(
-            lambda: cluster.api.get(DEFAULT)["spec"].get("registration") == "Closed",
-            "the operator was to close registration for good",
-        )
-        cluster.delete_namespace("kiro", name).passed()
-        self.held_now(cluster)
+        cluster.approve(request)
+        cluster.delete_namespace("kiro", name, dry_run=True).passed()
+        # Not yet: nobody could sign for the first person of that team.
+        register(cluster, newcomer(cluster)).passed()
+    check_registering_requires_approval(cluster)
+    wait_until_registration_is_closed(cluster)
+    cluster.delete_namespace("kiro", name).passed()
+    check_registering_requires_approval(cluster)
 
-    def held_now(self, cluster):
-        for user in ("admin", "alice"):
-            request = register(cluster, newcomer(cluster), user).held()
-            assert cluster.request(request)["operation"] == "CREATE"
 
-    def test_3_nobody_opens_it_again(self, cluster):
+class TestClosedRegistration:
+    @pytest.fixture(autouse=True)
+    def closed_registration(self, cluster):
+        if not is_registration_closed(cluster):
+            reinstall_without_records(cluster)
+            cluster.approved_deletion()
+            wait_until_registration_is_closed(cluster)
+
+    def test_nobody_can_reopen_registration(self, cluster):
         for value in ("Open", None):
             answer = cluster.patch("admin", DEFAULT, {"spec": {"registration": value}})
             assert not answer.ok, f"registration was set to {value}"
         assert cluster.api.get(DEFAULT)["spec"]["registration"] == "Closed"
 
-    def test_4_it_passes_once_it_is_signed(self, cluster):
+    def test_registering_a_reviewer_is_allowed_after_approval(self, cluster):
         body = newcomer(cluster)
         request = register(cluster, body, "alice").held()
         cluster.approve(request)
@@ -118,7 +129,7 @@ class TestTheLatch:
                 },
             )
             cluster.api.apply(DEFAULT, silent, fieldManager="helm")
-        self.held_now(cluster)
+        check_registering_requires_approval(cluster)
 
     def test_who_default_excepts_registers_on(self, cluster):
         """A GitOps account, as the platform team names it."""

@@ -36,7 +36,7 @@ def emulate(cluster, version):
     )
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def own(tmp_path_factory):
     layout = Layout(tmp_path_factory.mktemp("versions") / "cluster")
     layout.state.mkdir(parents=True)
@@ -95,7 +95,7 @@ def holds(cluster):
     )
 
 
-def test_1_the_oldest_one_which_has_no_mutating_policies(own):
+def check_oldest_version_labels_by_webhook(own):
     assert version(own) == OLDEST
     assert not serves_mutation(own)
     holds(own)
@@ -108,7 +108,7 @@ def test_1_the_oldest_one_which_has_no_mutating_policies(own):
     )
 
 
-def test_2_the_hardened_profile_with_its_jail_on_the_oldest(own):
+def switch_to_hardened_profile(own):
     own.reconfigure(profile="hardened")
     emptying = path("validatingadmissionpolicies", "countersign-hardened-emptying")
     waiting.until(
@@ -119,7 +119,7 @@ def test_2_the_hardened_profile_with_its_jail_on_the_oldest(own):
     holds(own)
 
 
-def test_3_an_upgrade_switches_to_the_policy_without_a_gap(own):
+def upgrade_kubernetes_without_label_gap(own):
     agent, namespace = own.api_as("rogue"), own.namespace()
     deployments = path("deployments", namespace=namespace)
     agent.create(deployments, deployment("before"))
@@ -138,7 +138,7 @@ def test_3_an_upgrade_switches_to_the_policy_without_a_gap(own):
     agent.delete(f"{deployments}/before")  # still its own work
 
 
-def test_4_a_rejected_policy_is_replaced_by_the_webhook(own):
+def check_webhook_replaces_rejected_policy(own):
     """AKS Automatic serves the API, and rejects our policy."""
     assert selecting_by_label(own)
     url = path("clusterroles", "countersign-operator")
@@ -171,3 +171,11 @@ def labelled_until(cluster, done, what):
         return done()
 
     waiting.until(is_done, what, timeout=60, pause=0.02)
+
+
+@pytest.mark.timeout(900)
+def test_protection_holds_on_the_oldest_kubernetes_and_through_its_upgrade(own):
+    check_oldest_version_labels_by_webhook(own)
+    switch_to_hardened_profile(own)
+    upgrade_kubernetes_without_label_gap(own)
+    check_webhook_replaces_rejected_policy(own)
