@@ -9,32 +9,18 @@ from datetime import UTC, datetime
 import pytest
 
 from countersign.api.intent import ANNOTATION_INTENT, Intent
-from countersign.api.names import LABEL_AGENT
 from countersign.api.types import Mode, ProtectFrom
-from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from countersign.features.cloud.intent import plan_of
 from countersign.presentation.facts import deciding
-from tests.agent_rules.test_signed_access import MAIN, grant
+from tests.agent_rules._approved_access import MAIN, grant
+from tests.agent_rules._cloud_steps import STEPS, asked, send
 from tests.policies._hardened import ALICE, DEFAULT, GARDENER, IDENTITIES, KIRO, SITE
-from tests.support.admission import Ask, at_the_door, refusals
+from tests.support.admission import at_the_door, refusals
 from tests.support.agent_rules import guards
 from tests.support.cloud import AUDIENCE, DEPLOYER, ENTRY, PROJECTED, ROLE, SECRET, saved_plan
 from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, Story, request_in
-
-STEPS = {
-    "aws_instance.web": "create delete",
-    "aws_db_instance.orders": "delete",
-    "aws_eip.new": "create",
-}
-
-
-def asked(resource, new, operation="CREATE", name="app", **more):
-    new = new | {
-        "metadata": {"name": name, "labels": {LABEL_AGENT: "kiro"}, **new.get("metadata", {})}
-    }
-    return Ask(KIRO, operation, resource, new, namespace="payments", name=name, **more)
 
 
 def token(account="deployer", steps=STEPS, said=None, **spec):
@@ -129,17 +115,6 @@ def story():
             {"metadata": {"uid": "pod-1"}, "spec": {"serviceAccountName": name}},
         )
     return made
-
-
-def send(story, one, by=KIRO_USER):
-    resource, _, part = one.resource.partition("/")
-    request = story.world.review(
-        by, Operation(one.operation), "pods", one.name, namespace=one.namespace
-    )
-    about = {"group": one.group, "resource": resource, "subresource": part, "dry_run": one.dry_run}
-    return story.main.ask(
-        replace(request, object=one.object, old_object=one.old, **about), rules=True
-    )
 
 
 def compiled(site=SITE, identities=IDENTITIES, **more):

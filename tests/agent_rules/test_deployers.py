@@ -6,8 +6,8 @@ import pytest
 
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from tests.agent_rules.test_escalation import STRENGTH, ask, is_refused, passes
-from tests.agent_rules.test_signed_access import grant
+from tests.agent_rules._approved_access import grant
+from tests.agent_rules._escalating import STRENGTH, ask, is_refused, passes
 from tests.features.undo.history._recorded import Kept
 from tests.policies import _hardened as hardened
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, thing

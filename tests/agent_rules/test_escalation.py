@@ -7,57 +7,16 @@ from dataclasses import replace
 import pytest
 
 from countersign.agent_rules.rule import Known
-from countersign.api.names import GROUP, LABEL_AGENT
+from countersign.api.names import GROUP
 from countersign.api.types import Mode
-from countersign.rbac.privileged_accounts import AT_LEAST, EVERY, KUBE_SYSTEM, Strength
+from countersign.rbac.privileged_accounts import AT_LEAST, EVERY, KUBE_SYSTEM
+from tests.agent_rules._escalating import ALL, STRENGTH, ask, is_refused, passes
 from tests.policies import _hardened as hardened
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, deployment, thing
 from tests.policies._hardened import ask as asking
-from tests.support.admission import at_the_door, refusals
+from tests.support.admission import refusals
 from tests.support.agent_rules import guards
 from tests.support.cel import evaluate
-
-STRENGTH = Strength(
-    accounts=AT_LEAST.accounts | {("shop", "known"), ("ops", "*")},
-    namespaces=frozenset({KUBE_SYSTEM, "shop", "ops"}),
-    deep=frozenset({KUBE_SYSTEM, "ops"}),
-    far=frozenset({KUBE_SYSTEM, "shop", "ops"}),
-    everywhere=frozenset({"strong", "runs"}),
-    inside=frozenset({"strong"}),
-    roles=frozenset({("shop", "strong")}),
-)
-ALL = guards(SITE, IDENTITIES, (DEFAULT,), strength=STRENGTH)
-
-
-def ask(operation, resource, new=None, old=None, **more):
-    """With the label that our mutating policy puts on what agents write."""
-    if isinstance(new, dict) and "metadata" in new and "/" not in resource:
-        labels = {**new["metadata"].get("labels", {}), LABEL_AGENT: "kiro"}
-        new = {**new, "metadata": {**new["metadata"], "labels": labels}}
-    return asking(operation, resource, new, old, **more)
-
-
-WITHOUT_THE_DOOR = [
-    guards(replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), strength=STRENGTH)
-    for why in ("older_webhooks", "sleeps")
-]
-
-
-def is_refused(asked, *words, built=ALL):
-    """Also by the policies that take the webhook's place."""
-    hardened.is_refused(asked, *words, built=built)
-    # An older webhook reads the pod itself.
-    if built is ALL and (asked.operation != "CONNECT" or not asked.read):
-        for each in WITHOUT_THE_DOOR:
-            hardened.is_refused(asked, built=each)
-
-
-def passes(asked):
-    """Also while no webhook answers, except for `exec`."""
-    for each in (ALL, *WITHOUT_THE_DOOR):
-        hardened.passes(asked, built=each)
-    assert set(at_the_door(ALL, asked)) <= {"agents-pods"}
-
 
 RBAC, CERTIFICATES = "rbac.authorization.k8s.io", "certificates.k8s.io"
 

@@ -8,32 +8,10 @@ from countersign.api.names import ALL_AGENTS, LABEL_ACCOUNTS
 from countersign.decision.open_requests import why_not_needed
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
+from tests.agent_rules._approved_access import MAIN, grant
 from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, Story, request_in
 from tests.support.world import World
-
-RBAC = "/apis/rbac.authorization.k8s.io/v1"
-MAIN = {"name": "main", "image": "tools:1", "command": ["clean"]}
-
-
-def grant(story, resource, verb, *, within="payments", account="cleaner"):
-    name = f"{account}-{verb}-{resource}-{within}".replace("/", "-")
-    story.world.put(
-        f"{RBAC}/clusterroles/{name}",
-        {"rules": [{"apiGroups": [""], "resources": [resource], "verbs": [verb]}]},
-    )
-    subjects = [{"kind": "ServiceAccount", "namespace": "payments", "name": account}]
-    binding = {
-        "metadata": {"namespace": within},
-        "roleRef": {"kind": "ClusterRole", "name": name},
-        "subjects": subjects,
-    }
-    story.world.put(
-        f"{RBAC}/namespaces/{within}/rolebindings/{name}"
-        if within
-        else f"{RBAC}/clusterrolebindings/{name}",
-        binding,
-    )
 
 
 @pytest.fixture

@@ -21,8 +21,6 @@ from countersign.api.v1alpha1 import (
     KINDS,
     WireError,
     parse_agent_identity,
-    parse_approval,
-    parse_change_request,
     parse_environment,
     parse_meta,
     parse_namespace,
@@ -30,15 +28,9 @@ from countersign.api.v1alpha1 import (
 )
 from countersign.kube.document import parse
 from countersign.kube.errors import CountersignError
+from tests.api._parsers import PARSERS
 from tests.support.resource_cases import CASES, MINIMAL, SPECS
 
-PARSERS = {
-    "AgentIdentity": parse_agent_identity,
-    "Reviewer": parse_reviewer,
-    "ProtectedEnvironment": parse_environment,
-    "ChangeRequest": parse_change_request,
-    "Approval": parse_approval,
-}
 PLURALS = {kind.kind: kind.plural for kind in KINDS}
 
 

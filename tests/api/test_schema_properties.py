@@ -24,7 +24,7 @@ from countersign.api.v1alpha1 import (
     render_change_request,
 )
 from countersign.kube.document import parse
-from tests.api.test_schema import PARSERS
+from tests.api._parsers import PARSERS
 from tests.support.resource_cases import SPECS
 
 text = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)

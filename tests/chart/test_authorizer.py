@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from tests.chart._permissions import granted, grants
+from tests.chart._pods import PROCESSES, environment
 from tests.chart.rendering import NAMED, OUT_OF_CLUSTER, Chart
-from tests.chart.test_processes import PROCESSES, environment
-from tests.chart.test_rbac import granted, grants
 
 CHOSEN: dict[str, Any] = {"authorizer": {"enabled": True}}
 

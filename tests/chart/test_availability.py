@@ -8,29 +8,13 @@ import pytest
 
 from countersign.config.settings import read
 from countersign.http.server import FINISH
+from tests.chart._pods import PROCESSES, container, deployment, of_both, pod, selector
 from tests.chart.rendering import NAMED, Chart
-from tests.chart.test_processes import PROCESSES, container, of_both, pod
 
 CRITICAL = "system-cluster-critical"
 AUTOSCALED: dict[str, Any] = {
     "webhook": {"autoscaling": {"enabled": True, "minReplicas": 3, "maxReplicas": 6}}
 }
-
-
-def deployment(chart: Chart, process: str, values: dict[str, Any] | None = None) -> dict[str, Any]:
-    found: dict[str, Any] = chart.find(
-        "Deployment", f"countersign-{process}", {**NAMED, **(values or {})}
-    )["spec"]
-    return found
-
-
-def selector(process: str) -> dict[str, Any]:
-    return {
-        "matchLabels": {
-            "app.kubernetes.io/name": "countersign",
-            "app.kubernetes.io/component": process,
-        }
-    }
 
 
 @pytest.mark.parametrize("process", PROCESSES)

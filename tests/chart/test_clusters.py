@@ -7,9 +7,8 @@ import pytest
 import yaml
 
 from countersign.config.settings import read
+from tests.chart._pods import PROCESSES, container, deployment, environment, pod, selector
 from tests.chart.rendering import CHART, IMAGE, NAMED, OUT_OF_CLUSTER, Chart
-from tests.chart.test_availability import deployment, selector
-from tests.chart.test_processes import PROCESSES, container, environment, pod
 
 ON_NODES: dict[str, Any] = {"webhook": {"hostNetwork": True, "port": 10260}}
 

@@ -9,10 +9,10 @@ import pytest
 
 from countersign.api.types import Profile
 from countersign.config.settings import read
+from tests.chart._pods import PROCESSES, container, environment, of_both, pod
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
 from tests.support.pems import Authority
 
-PROCESSES = ("webhook", "operator")
 RUNNING = {
     ("Deployment", "countersign-webhook"),
     ("Deployment", "countersign-operator"),
@@ -39,36 +39,6 @@ CHOSEN: dict[str, Any] = {
         }
     },
 }
-
-
-def of_both(values: dict[str, Any]) -> dict[str, Any]:
-    return dict.fromkeys(PROCESSES, values)
-
-
-def pod(chart: Chart, process: str, values: dict[str, Any] | None = None) -> dict[str, Any]:
-    deployment = chart.find("Deployment", f"countersign-{process}", {**NAMED, **(values or {})})
-    found: dict[str, Any] = deployment["spec"]["template"]["spec"]
-    return found
-
-
-def container(chart: Chart, process: str, values: dict[str, Any] | None = None) -> dict[str, Any]:
-    (only,) = pod(chart, process, values)["containers"]
-    assert isinstance(only, dict)
-    return only
-
-
-def environment(
-    chart: Chart, process: str, values: dict[str, Any] | None = None, *, address: str = "10.244.0.7"
-) -> dict[str, str]:
-    """As a pod with this address sees it."""
-    fields = {"metadata.namespace": NAMESPACE, "metadata.name": "pod-1", "status.podIP": address}
-    entries = container(chart, process, values)["env"]
-    return {
-        each["name"]: each["value"]
-        if "value" in each
-        else fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
-        for each in entries
-    }
 
 
 def test_out_of_the_cluster_leaves_out_what_runs_and_nothing_else(chart: Chart) -> None:

@@ -2,7 +2,6 @@
 no wildcard to anybody.
 """
 
-from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -29,6 +28,7 @@ from countersign.policies.shards import MAX_SHARDS
 from countersign.rbac.bypasses import BYPASSES
 from countersign.rbac.evaluate import reaches
 from countersign.rbac.objects import parse_role
+from tests.chart._permissions import Grant, granted, grants
 from tests.chart.rendering import NAMESPACE, Chart
 from tests.support.cloud import DEPLOYER
 from tests.support.objects import KIRO, NOW
@@ -40,22 +40,6 @@ ORDINARY = READS | {"create", "update", "patch", "delete", "deletecollection"}
 ADMISSION = "admissionregistration.k8s.io"
 FLOWS = "flowcontrol.apiserver.k8s.io"
 GROUP = "kube-countersign.dev"
-
-Grant = tuple[str, str, str, str]
-"""API group, resource, verb, and the one name it is about or ""."""
-
-
-def grants(role: dict[str, Any]) -> Iterator[Grant]:
-    for rule in role.get("rules") or []:
-        for group in rule["apiGroups"]:
-            for resource in rule["resources"]:
-                for verb in rule["verbs"]:
-                    for name in rule.get("resourceNames", [""]):
-                        yield group, resource, verb, name
-
-
-def granted(chart: Chart, name: str, kind: str = "ClusterRole") -> set[Grant]:
-    return set(grants(chart.find(kind, name)))
 
 
 def roles(chart: Chart) -> list[dict[str, Any]]:

@@ -4,7 +4,6 @@ is a fault.
 
 import json
 from collections.abc import Mapping
-from functools import cache
 from typing import Any
 
 import pytest
@@ -13,54 +12,13 @@ import yaml
 from countersign.api.types import Profile, ProtectFrom
 from countersign.operator.protection.compile import guards
 from countersign.policies.objects import Site
-from tests.chart.make_schemas import custom
+from tests.chart._validation import DEFINITIONS, EVERYTHING, OURS, all_faults
 from tests.chart.rendering import CHART, NAMED, OUT_OF_CLUSTER, Chart
-from tests.chart.schemas import FOLDER, VERSIONS, Json, faults
+from tests.chart.schemas import FOLDER, VERSIONS, faults
 from tests.controlplane.binaries import KUBERNETES_VERSION
 from tests.docs.pages import page
 from tests.support.objects import environment, identity
 
-PEM = "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n"
-EVERYTHING: dict[str, Any] = {
-    "profile": "hardened",
-    "image": {"digest": "sha256:" + "0" * 64},
-    "imagePullSecrets": [{"name": "registry"}],
-    "commonLabels": {"team": "platform"},
-    "requestTTL": "5s",
-    "coolOff": "0s",
-    "keepEnded": "0s",
-    "staleAfter": "2s",
-    "authorizer": {"enabled": True, "clusterIP": "10.96.7.7"},
-    "apiServerClient": {"ca": PEM, "commonNames": ["kube-apiserver"]},
-    "networkPolicy": {
-        "from": ["10.0.0.1/32", "fd00::1/128"],
-        "metricsFrom": [{"podSelector": {}}],
-        "apiServer": ["10.0.0.0/24"],
-    },
-    "podMonitor": {"enabled": True},
-    "page": {"host": "countersign.example.com"},
-    "prometheusRule": {"enabled": True},
-    "webhook": {
-        "autoscaling": {"enabled": True},
-        "hostNetwork": True,
-        "tolerations": [{"key": "a", "operator": "Exists"}],
-        "nodeSelector": {"a": "b"},
-        "affinity": {"podAffinity": {}},
-    },
-    "default": {
-        "ownWork": "",
-        "registration": "Closed",
-        "protectFrom": "People",
-        "except": [{"kind": "User", "name": "root"}],
-        "selector": {"matchExpressions": [{"key": "tier", "operator": "In", "values": ["prod"]}]},
-        "exclude": ["kube-system", "countersign"],
-        "resources": [
-            {"group": group, "resource": kind}
-            for group, kind in (("argoproj.io", "applications"), ("", "secrets"), ("", "pods"))
-        ],
-        "approvals": {"required": 2, "teams": ["sre"], "hardwareKeysOnly": True},
-    },
-}
 PAGES = [page(f"docs/{name}.md") for name in ("clusters", "protection", "reviewers", "operations")]
 CASES: Mapping[str, dict[str, Any]] = {
     "as shipped": {},
@@ -84,27 +42,6 @@ CASES: Mapping[str, dict[str, Any]] = {
         for file in sorted((CHART / "examples").iterdir())
     },
 }
-DEFINITIONS = [
-    yaml.load(file.read_text(), yaml.CSafeLoader)
-    for file in sorted((CHART / "crds").glob("*.yaml"))
-]
-OURS = {
-    f"{made['spec']['group']}/{version['name']}/{made['spec']['names']['kind']}": custom(
-        version["schema"]["openAPIV3Schema"]
-    )
-    for made in DEFINITIONS
-    for version in made["spec"]["versions"]
-}
-
-
-@cache
-def faults_of(version: str, document: str) -> list[str]:
-    """Once for each document: most are the same whatever is chosen."""
-    return faults(version, json.loads(document), OURS)
-
-
-def all_faults(version: str, documents: list[Json]) -> list[str]:
-    return [fault for document in documents for fault in faults_of(version, json.dumps(document))]
 
 
 @pytest.mark.parametrize("values", CASES.values(), ids=CASES)

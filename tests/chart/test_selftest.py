@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from countersign.app.selftest import AGENT_ACCOUNT, NAME
+from tests.chart._permissions import grants
 from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER, Chart
-from tests.chart.test_rbac import grants
 
 PARTS = {
     ("ServiceAccount", NAME),

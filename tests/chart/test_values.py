@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
+from tests.chart._validation import EVERYTHING
 from tests.chart.rendering import NAMED, OUT_OF_CLUSTER, Chart, Refused
-from tests.chart.test_schemas import EVERYTHING
 
 PEM = "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n"
 # Where the value stands, the value, and what is said of it.

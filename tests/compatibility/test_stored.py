@@ -19,12 +19,11 @@ from countersign.__main__ import main
 from countersign.api import v1alpha1
 from countersign.decision.votes import prove
 from countersign.signatures import statement
+from tests.chart._validation import all_faults
 from tests.chart.rendering import CHART, IMAGE, Chart
 from tests.chart.schemas import VERSIONS
-from tests.chart.test_schemas import all_faults
+from tests.compatibility._stored import COMMITS, STORED, stored
 
-STORED = Path(__file__).with_name("stored")
-COMMITS = [file.parent.name for file in sorted(STORED.glob("*/objects.json"))]
 PARSERS = {
     "AgentIdentity": v1alpha1.parse_agent_identity,
     "Reviewer": v1alpha1.parse_reviewer,
@@ -34,11 +33,6 @@ PARSERS = {
 }
 VALUES = sorted(STORED.glob("*/values/*.yaml"))
 DEFAULTS = [file for file in VALUES if file.stem == "defaults"]
-
-
-def stored(commit: str) -> list[dict[str, Any]]:
-    found: list[dict[str, Any]] = json.loads((STORED / commit / "objects.json").read_text())
-    return found
 
 
 @pytest.mark.parametrize("commit", COMMITS)

@@ -19,7 +19,7 @@ from tests.controlplane.authorization import CONFIG_MAP
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import page
-from tests.features.authorizer.test_rule import DENIED, ORDINARY
+from tests.features.authorizer._access_cases import DENIED, ORDINARY
 
 pytestmark = pytest.mark.nightly(reason="an option; its attacks run each time")
 

@@ -2,14 +2,12 @@
 force within a minute, and `helm test` says so.
 """
 
-import json
 import time
 
 import pytest
 import yaml
 
 from countersign.api.names import cluster_name
-from countersign.app.selftest import NAME
 from tests.chart.reference import CHART
 from tests.chart.rendering import IMAGE
 from tests.controlplane import chart, docker, waiting
@@ -17,15 +15,12 @@ from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.kindbackend import KindBackend
 from tests.e2e import _life
+from tests.e2e._helm_test import helm, left
 
 pytestmark = pytest.mark.kind_only(
     reason="needs pods; tests/e2e/test_install.py has what a control plane without nodes can show"
 )
 IN_FORCE_WITHIN = 60.0
-
-
-def helm(cluster, *arguments):
-    return cluster.helm("alice", *arguments, "--namespace", NAMESPACE, timeout=300)
 
 
 def name_the_image(cluster):
@@ -109,23 +104,3 @@ class TestInstallWithOnlyAnImage:
             "all of the test was to go",
             explain=lambda: str(left(cluster)),
         )
-
-
-def left(cluster):
-    kinds = {
-        "pods": NAMESPACE,
-        "serviceaccounts": NAMESPACE,
-        "roles": NAMESPACE,
-        "rolebindings": NAMESPACE,
-    }
-    collections = [path(kind, namespace=namespace) for kind, namespace in kinds.items()]
-    collections += [
-        path(kind)
-        for kind in ("clusterroles", "clusterrolebindings", "agentidentities", "namespaces")
-    ]
-    return [
-        f"{each}/{obj['metadata']['name']}"
-        for each in collections
-        for obj in cluster.api.list(each)
-        if NAME in json.dumps(obj["metadata"])
-    ]

@@ -4,7 +4,7 @@ it accepts the rest.
 
 import pytest
 
-from tests.compatibility.test_stored import COMMITS, stored
+from tests.compatibility._stored import COMMITS, stored
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique
 from tests.support.resource_cases import CASES, SPECS

@@ -5,7 +5,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import RELEASE
-from tests.e2e.test_install_pods import helm, left
+from tests.e2e._helm_test import helm, left
 
 pytestmark = [
     pytest.mark.kind_only(reason="needs pods; tests/e2e/test_install.py sees the subcommand fail"),

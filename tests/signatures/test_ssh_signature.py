@@ -26,6 +26,7 @@ from countersign.signatures.ssh_signature import (
     parse_signature,
     verify,
 )
+from tests.signatures._signers import SIGNERS, hardware, signer
 from tests.support import sshkeygen
 from tests.support.authenticator import (
     USER_PRESENT,
@@ -44,11 +45,6 @@ from tests.support.authenticator import (
 MESSAGE = b'kube-countersign.dev/v1alpha1\noperation: "DELETE"\n'
 HASHES = ("sha256", "sha512")
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
-
-
-@cache
-def hardware(kind: str) -> SoftwareAuthenticator:
-    return SoftwareAuthenticator(kind)
 
 
 @cache
@@ -132,13 +128,6 @@ def test_either_half_of_an_ecdsa_pair_is_valid() -> None:
 
 
 # --- what does not
-
-
-SIGNERS = (*sshkeygen.ACCEPTED, "sk-ed25519", "sk-ecdsa")
-
-
-def signer(name: str) -> SoftwareAuthenticator | sshkeygen.KeyPair:
-    return hardware(name.removeprefix("sk-")) if name.startswith("sk-") else sshkeygen.pair(name)
 
 
 @pytest.mark.parametrize("name", SIGNERS)

@@ -10,7 +10,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from countersign.signatures.ssh_signature import APPROVE, SignatureRefused, parse_signature, verify
-from tests.signatures.test_ssh_signature import SIGNERS, signer
+from tests.signatures._signers import SIGNERS, signer
 from tests.support.authenticator import armor, dearmor
 
 MESSAGE = b"kube-countersign.dev/v1alpha1\n"

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.objects import MINUTE
 from tests.support.replicas import request_in
-from tests.webhook.test_own_work import ERIN, delete, put, scale
+from tests.webhook._workloads import ERIN, delete, put, scale
 
 
 def test_twenty_objects_take_twenty_one_lines(story):

@@ -6,7 +6,7 @@ import pytest
 
 from countersign.api.names import LABEL_KEPT
 from countersign.api.retained_volumes import KeptMark
-from countersign.decision.request import Operation, Request
+from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from countersign.kube.api import ApiError
 from tests.support.authenticator import SoftwareAuthenticator
@@ -14,8 +14,8 @@ from tests.support.objects import HOUR, MINUTE, user
 from tests.support.replicas import KIRO_USER, Story, request_in
 from tests.support.world import path_of
 from tests.webhook._reviews import SECOND, approved, own
+from tests.webhook._workloads import ERIN, delete, made_by, put, scale
 
-ERIN = user("erin@example.com")
 RUNNING = [
     "deployments",
     "statefulsets",
@@ -27,14 +27,6 @@ RUNNING = [
 ]
 
 
-def made_by(who, label="agent"):
-    """What the API server writes on a new object."""
-    return {
-        "labels": {f"kube-countersign.dev/{label}": "x"},
-        "annotations": {"kube-countersign.dev/created-by": who.username},
-    }
-
-
 @pytest.fixture
 def story():
     """A namespace of the agent's own, and one of others."""
@@ -42,16 +34,6 @@ def story():
     story.change("protectedenvironments", "default", ownWork="1h")
     story.namespace("preview", annotations=made_by(KIRO_USER)["annotations"])
     return story
-
-
-def put(story, plural, name="web", *, within="payments", by=KIRO_USER, **parts):
-    story.world.create(
-        plural, name, namespace=within, **{"spec": {}, **(made_by(by) if by else {}), **parts}
-    )
-
-
-def delete(story, plural, name="web", *, within="payments", by=KIRO_USER):
-    return story.main.ask(story.world.deletion(by, plural, name, namespace=within))
 
 
 @pytest.mark.parametrize("kind", RUNNING)
@@ -390,23 +372,6 @@ def test_what_nobody_signed_for_may_be_made_anew(story):
 
 
 # ── scaling to zero ───────────────────────────────────────────────────────────────────────────────
-
-
-def scale(story, kind, replicas, *, subresource="scale", by=KIRO_USER):
-    """The API server leaves zero out of a Scale."""
-    live = story.world.objects[path_of(kind, "web", namespace="payments")]
-    old = (
-        {"metadata": {"name": "web", "uid": live["metadata"]["uid"]}, "spec": {"replicas": 3}}
-        if subresource
-        else live
-    )
-    spec = {} if replicas is None else {"replicas": replicas}
-    asked = story.world.review(
-        by, Operation.UPDATE, kind, "web", namespace="payments", old=old, new={**old, "spec": spec}
-    )
-    return Request(
-        **{**{name: getattr(asked, name) for name in asked.__slots__}, "subresource": subresource}
-    )
 
 
 def test_giving_up_an_address_counts_as_deleting_the_service(story):

@@ -9,7 +9,6 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from countersign.api.names import API_VERSION
 from countersign.api.v1alpha1 import parse_reviewer
 from countersign.cli.apply import united_keys
 from countersign.cli.commands import add
@@ -18,6 +17,7 @@ from countersign.cli.public_keys import Expiry
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from countersign.signatures.ssh_key import parse_public_key
+from tests.cli.commands._adding import BOB, OLD, printed
 from tests.docs.pages import page
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.fake_kubectl import FakeKubectl
@@ -26,17 +26,6 @@ from tests.support.sshkeygen import pair
 NEVER = Expiry("", "")
 KEY = pair("ed25519").public_key
 WEAK = pair("rsa-2048").public_key
-OLD = pair("ecdsa-256").public_key
-BOB = {
-    "apiVersion": API_VERSION,
-    "kind": "Reviewer",
-    "metadata": {"name": "bob", "labels": {"team": "sre"}},
-    "spec": {
-        "usernames": ["bob@example.com"],
-        "teams": ["sre"],
-        "keys": [{"name": "laptop", "publicKey": " ".join(OLD.split()[:2])}],
-    },
-}
 
 
 @pytest.fixture
@@ -44,12 +33,6 @@ def keys(tmp_path):
     file = tmp_path / "bob.pub"
     file.write_text(f"{KEY}\n{WEAK}\n")
     return str(file)
-
-
-def printed(capsys, *arguments):
-    """What the command prints for GitOps. No kubectl is there to ask."""
-    assert main([*arguments, "--dry-run=client", "-o", "yaml"]) == 0
-    return list(yaml.safe_load_all(capsys.readouterr().out))
 
 
 @pytest.fixture(autouse=True)

@@ -13,7 +13,7 @@ from countersign.cli.commands import add_agent
 from countersign.cli.commands.add_agent import logins_of, people_in
 from countersign.cli.resource_names import agent_name
 from countersign.kube.errors import CountersignError
-from tests.cli.commands.test_add import BOB, printed
+from tests.cli.commands._adding import BOB, printed
 from tests.support.fake_kubectl import FakeKubectl
 
 

@@ -23,8 +23,8 @@ from countersign.http.admission_review import ReviewRefused
 from countersign.policies.matching import ACCESS
 from countersign.policies.shards import deal
 from countersign.rbac.bypasses import Ground
-from tests.decision.test_identify import MATCHES
-from tests.features.authorizer.test_rule import DENIED, KIRO, ORDINARY
+from tests.decision._subject_cases import MATCHES
+from tests.features.authorizer._access_cases import DENIED, KIRO, ORDINARY
 from tests.support.cel import evaluate
 from tests.support.objects import identity
 

@@ -10,7 +10,7 @@ from countersign.features.autorun.dependencies import check_lasting
 from countersign.features.autorun.paths import KUBECONFIG, own_folder
 from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI
 from countersign.kube.errors import CountersignError
-from tests.features.autorun.test_tool_config import planned, said, write
+from tests.features.autorun._config_files import planned, said, write
 
 HERS = {"command": "k", "env": {"KUBECONFIG": "/hers"}}
 

@@ -8,33 +8,14 @@ from dataclasses import replace
 import pytest
 
 from countersign.__main__ import main
-from countersign.features.autorun import tool_config
 from countersign.features.autorun import tool_identities as coverage
 from countersign.features.autorun.paths import KUBECONFIG, RECORD, own_folder
-from countersign.features.autorun.plan import Plan, Record
 from countersign.features.autorun.tools import CLAUDE, CODEX, GEMINI, TOOLS
 from countersign.kube.errors import CountersignError
+from tests.features.autorun._config_files import planned, said, write
 
 OFF = ["autorun", "--off", "--yes"]
 HERS = '{"env": {"KUBECONFIG": "/hers", "API_KEY": "secret"}}'
-
-
-def write(file, text):
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(text)
-
-
-def planned(*tools):
-    plan, record = Plan(), Record("kiro", "kiro")
-    for tool in tools:
-        tool_config.put_in(plan, record, tool)
-    plan.write(own_folder() / KUBECONFIG, "{}", [])
-    plan.write(own_folder() / RECORD, record.text(), [])
-    return plan
-
-
-def said():
-    return " ".join(each.message for each in coverage.coverage())
 
 
 def test_a_linked_file_keeps_link_and_mode_and_comes_back_byte_for_byte(home):

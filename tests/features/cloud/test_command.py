@@ -23,7 +23,7 @@ from countersign.features.cloud.command import Tokens, run
 from countersign.features.cloud.environment import login_variables
 from countersign.features.cloud.intent import intent_of
 from countersign.kube.errors import CountersignError
-from tests.agent_rules.test_cloud import STEPS, asked, send
+from tests.agent_rules._cloud_steps import STEPS, asked, send
 from tests.controlplane import waiting
 from tests.support.cloud import DEPLOYER, ENTRY, ROLE, SECRET, TokenService, saved_plan, terraform
 from tests.support.objects import HOUR, KIRO

@@ -1,6 +1,5 @@
 """What the page knows of change requests, and who may sign in."""
 
-from dataclasses import replace
 from datetime import timedelta
 from itertools import starmap
 
@@ -8,7 +7,6 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
 from countersign.api.types import Change, Target
-from countersign.api.v1alpha1.change_request import render_change_request
 from countersign.features.web_ui import session
 from countersign.features.web_ui.cache import Book, Filter
 from countersign.features.web_ui.session import STAYS, begin, challenge, sign_in_text, who
@@ -16,33 +14,9 @@ from countersign.kube.times import render_time
 from countersign.presentation.change_requests import together
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_signature import APPROVE, verify, wrap
+from tests.features.web_ui._documents import HOST, PHONE, document, reviewer
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.objects import HOUR, NOW, change_request
-
-HOST = "countersign.example.com"
-PHONE = SoftwareAuthenticator("ecdsa", HOST)
-
-
-def document(name, outcome="Pending", approvals=(), **fields):
-    request = change_request(**fields)
-    made = render_change_request(replace(request, meta=replace(request.meta, name=name)))
-    made["metadata"]["creationTimestamp"] = render_time(NOW)
-    return {
-        **made,
-        "status": {
-            "outcome": outcome,
-            "message": f"{name} is {outcome}.",
-            "approvals": list(approvals),
-        },
-    }
-
-
-def reviewer(until=NOW + 30 * 24 * HOUR, phone=PHONE):
-    key = {"name": "phone", "publicKey": phone.public_key.strip(), "notAfter": render_time(until)}
-    return {
-        "metadata": {"name": "bob.smith"},
-        "spec": {"usernames": ["bob@example.com"], "keys": [key]},
-    }
+from tests.support.objects import HOUR, NOW
 
 
 @pytest.fixture

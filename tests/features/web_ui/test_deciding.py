@@ -9,7 +9,7 @@ from countersign.api.types import Change, Losses, Target
 from countersign.kube.api import ApiError
 from tests.browser.measuring import violations
 from tests.browser.people import PHONE
-from tests.features.web_ui.test_in_a_browser import STATUS, URL, signed_in
+from tests.features.web_ui._browser import STATUS, URL, signed_in
 from tests.support.signing_desk import looked_at
 
 PRODUCTION = looked_at(

@@ -6,31 +6,14 @@ import pytest
 
 from countersign.api.types import Requester
 from tests.browser.measuring import violations
-from tests.browser.people import HOST, PHONE
-
-URL = f"https://{HOST}"
-STATUS = "main .said[role=status]"
-FOCUSED = "document.activeElement"
+from tests.browser.people import PHONE
+from tests.features.web_ui._browser import FOCUSED, STATUS, URL, signed_in
 
 
 @pytest.fixture
 def dora(site, person):
     """Somebody with a small phone, who has signed in."""
     return signed_in(site, person({**PHONE, "viewport": {"width": 320, "height": 568}}))
-
-
-def signed_in(site, browsing, name="dora"):
-    page = browsing.page
-    page.goto(f"{URL}/register")
-    page.get_by_label("Your username").fill(name)
-    page.get_by_role("button", name="Make a passkey").click()
-    page.locator(".made pre").wait_for()
-    assert "ready" in page.evaluate(f"{FOCUSED}.textContent"), "a screen reader goes on from here"
-    site.register(name, page.locator(".made pre").text_content())
-    page.goto(URL)
-    page.get_by_role("button", name="Sign in with your passkey").click()
-    page.get_by_role("button", name="Sign out").wait_for()
-    return browsing
 
 
 def test_what_a_signature_did_is_in_sight_and_in_focus(site, dora):

@@ -11,7 +11,7 @@ from countersign.features.web_ui.signing import Desk, SigningError, challenge
 from countersign.kube.api import ApiError
 from countersign.kube.clock import SystemClock
 from countersign.signatures.passkey import Answer
-from tests.features.web_ui.test_cache import HOST, PHONE, document, reviewer
+from tests.features.web_ui._documents import HOST, PHONE, document, reviewer
 
 BOB = [{"reviewer": "bob.smith", "at": "2026-11-22T12:01:00Z"}]
 CAROL = [{"reviewer": "carol", "at": "2026-11-22T12:01:00Z"}]

@@ -10,7 +10,7 @@ from countersign.presentation.facts import change_of
 from tests.operator._rounds import see
 from tests.support.objects import MINUTE, user
 from tests.support.replicas import KIRO_USER, cause, request_in
-from tests.webhook.test_own_work import delete, put, scale
+from tests.webhook._workloads import delete, put, scale
 
 
 @pytest.fixture(params=["deployments", "statefulsets"])

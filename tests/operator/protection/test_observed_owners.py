@@ -7,7 +7,7 @@ from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import Ancestry
 from countersign.operator.protection import observed_owners
 from countersign.operator.protection.observed_owners import MOST, DataOwners, compiled
-from tests.cache.test_owners import Family
+from tests.cache._owner_chain import Family
 from tests.support.background import running
 from tests.support.objects import environment
 from tests.support.simulated_api import until

@@ -9,7 +9,7 @@ from tests.support.objects import HOUR, KIRO, MINUTE, user
 from tests.support.operator import Operator
 from tests.support.replicas import request_in
 from tests.webhook._reviews import own
-from tests.webhook.test_own_work import delete, put
+from tests.webhook._workloads import delete, put
 
 
 @pytest.fixture

@@ -1,0 +1,72 @@
+"""Objects that own each other, in a cluster in memory."""
+
+from countersign.api.types import Target
+from countersign.cache.owners import Ancestry, claims_under
+from countersign.kube.errors import UnableError
+from tests.support.world import MemoryApi
+
+SERVED = {
+    "/api/v1": [
+        ("ConfigMap", "configmaps", True),
+        ("Pod", "pods", True),
+        ("Pod", "pods/log", True),
+    ],
+    "/apis/apps/v1": [("StatefulSet", "statefulsets", True)],
+    "/apis/example.com/v1": [("Database", "databases", True), ("Team", "teams", False)],
+}
+GROUPS = {"ConfigMap": "v1", "Pod": "v1", "StatefulSet": "apps/v1"}
+
+
+class Family:
+    """Objects that own each other, by UIDs like `Database/db`.
+
+    Of kinds in `secret` nothing may be read.
+    """
+
+    def __init__(self, **owned_by):
+        self.owned_by = {name.replace("_", "/"): owner for name, owner in owned_by.items()}
+        self.secret = set()
+        self.reads = []
+        self.api = MemoryApi()
+        for path, kinds in SERVED.items():
+            resources = [
+                {"kind": kind, "name": name, "namespaced": inside} for kind, name, inside in kinds
+            ]
+            self.api.world.put(path, {"resources": resources})
+
+    async def read(self, target):
+        self.reads.append(target.uid)
+        if target.resource in self.secret:
+            raise UnableError("forbidden")
+        return self.object(target.uid, namespace=target.namespace)
+
+    def object(self, uid, *, namespace="shop", **metadata):
+        references = []
+        for owner in filter(None, self.owned_by.get(uid, "").split()):
+            kind, _, name = owner.partition("/")
+            references.append(
+                {
+                    "apiVersion": GROUPS.get(kind, "example.com/v1"),
+                    "kind": kind,
+                    "name": name,
+                    "uid": owner,
+                }
+            )
+        return {
+            "metadata": {
+                "name": uid.rpartition("/")[2],
+                "namespace": namespace,
+                "uid": uid,
+                "ownerReferences": references,
+                **metadata,
+            }
+        }
+
+    async def under(self, uid, *, kind="databases.example.com", namespaces=()):
+        resource, _, group = kind.partition(".")
+        target = Target(
+            group, "v1", resource, uid.partition("/")[2], "" if namespaces else "shop", uid
+        )
+        claims = [self.object(name) for name in self.owned_by if name.startswith("claim")]
+        homes = [self.object(name, namespace="") for name in namespaces]
+        return await claims_under(target, homes, claims, Ancestry(self.api, self.read))

@@ -1,0 +1,13 @@
+"""The objects that released versions stored."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+STORED = Path(__file__).with_name("stored")
+COMMITS = [file.parent.name for file in sorted(STORED.glob("*/objects.json"))]
+
+
+def stored(commit: str) -> list[dict[str, Any]]:
+    found: list[dict[str, Any]] = json.loads((STORED / commit / "objects.json").read_text())
+    return found
