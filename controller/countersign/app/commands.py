@@ -41,7 +41,7 @@ def page_command(arguments: Sequence[str]) -> int:
         return _UNUSABLE
     if not settings.page_host:
         sys.stderr.write(
-            "COUNTERSIGN_PAGE_HOST is not set: give the host name at which people open the page.\n"
+            "COUNTERSIGN_PAGE_HOST is not set: set it to the host name of the web UI (Helm value page.host).\n"
         )
         return _UNUSABLE
     [serve] = list_hooks("web_ui")

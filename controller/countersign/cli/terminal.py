@@ -126,7 +126,9 @@ class Terminal:
         columns = (
             2 if any(unicodedata.east_asian_width(character) in "WF" for character in text) else 1
         )
-        return textwrap.wrap(text, max(self.width - indent, 20) // columns) or [text]
+        return textwrap.wrap(
+            text, max(self.width - indent, 20) // columns, break_on_hyphens=False
+        ) or [text]
 
     def clear(self) -> None:
         if self._out.isatty():

@@ -189,7 +189,7 @@ def check_operator(
         yield Finding(
             State.CHECK,
             said,
-            f"kubectl -n {own_namespace} get pods; {MANUAL}operations.md#countersignnoleader",
+            f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignnoleader",
             bypass=True,  # only the operator assesses the agents' permissions
         )
 
@@ -209,9 +209,7 @@ def check_pods(deployments: Iterable[JsonObject], own_namespace: str) -> Iterato
         for each, ready, wanted in counted
         if ready < wanted
     ]:
-        remedy = (
-            f"kubectl -n {own_namespace} get pods; {MANUAL}operations.md#countersignreplicadown"
-        )
+        remedy = f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignreplicadown"
         yield Finding(
             State.CHECK,
             f"Not all pods are ready: {', '.join(missing)}. One more failure could cause an outage.",

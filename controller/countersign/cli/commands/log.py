@@ -233,7 +233,7 @@ def _report(result: Verification, witnesses: Sequence[Witness], *, whole: bool) 
         )
     if witnesses:
         here = sum(_has(result.chains.get(witness.chain), witness) for witness in witnesses)
-        older = "" if here == len(witnesses) else ", the others older ones"
+        older = "" if here == len(witnesses) else " (the others refer to rotated records)"
         terminal.say(
             f"{here} of {len(witnesses)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
         )

@@ -7,7 +7,7 @@ from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.cli.arguments import command_parser, kubectl_of
-from countersign.cli.kubectl import Cluster, at_once, list_all, list_if_allowed
+from countersign.cli.kubectl import Cluster, at_once, list_if_allowed
 from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.terminal import Terminal
 from countersign.kube.document import Json, items, name_of, namespace_of, text
@@ -45,11 +45,11 @@ def version_command(arguments: Sequence[str]) -> int:
 def _read_server_versions(cluster: Cluster) -> Json:
     """The images are left out for somebody who may not list Deployments.
 
-    The version comes from the chart's ProtectedEnvironments, since every role of the chart may read
-    those and no agent may write them. Raises CountersignError.
+    For such a person, the version comes from the chart's ProtectedEnvironments, which reviewers
+    may read. Raises CountersignError.
     """
     environments, bindings, deployments = at_once(
-        partial(list_all, cluster, f"protectedenvironments.{GROUP}", _OURS),
+        partial(list_if_allowed, cluster, f"protectedenvironments.{GROUP}", _OURS),
         partial(
             list_if_allowed,
             cluster,
@@ -61,7 +61,9 @@ def _read_server_versions(cluster: Cluster) -> Json:
     # An agent could give our labels to a Deployment in another namespace.
     own = {text(each, "namespace") for found in bindings or () for each in items(found, "subjects")}
     ours = [each for each in deployments or () if namespace_of(each) in own]
-    labelled = (text(each, "metadata", "labels", _VERSION_LABEL) for each in (*ours, *environments))
+    labelled = (
+        text(each, "metadata", "labels", _VERSION_LABEL) for each in (*ours, *(environments or ()))
+    )
     server_version = next(filter(None, labelled), "")
     if not server_version:
         raise CountersignError(

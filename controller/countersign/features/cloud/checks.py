@@ -50,7 +50,7 @@ def open_doors(
     if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):
         yield (
             f"The annotations of these cloud accounts name a different role from the one shown to reviewers: {listed(wrong, _NAMED)}.",
-            f"kubectl countersign add cloud-account {wrong[0]} --role ROLE",
+            f"register the correct role: kubectl countersign add cloud-account {wrong[0]} --role ROLE",
         )
     strict = [
         each

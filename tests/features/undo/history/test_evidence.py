@@ -49,7 +49,7 @@ def test_a_person_who_goes_back_to_an_older_value_of_the_agent_keeps_it():
     found = step(thing(5, a=2), *attempts)
     assert (found.action, found.left) == (
         Action.STAYS,
-        "somebody else has changed these fields since, so they are not reverted: spec.a",
+        "somebody else has changed these fields since, so they are not reverted: spec.a. Check their current values yourself",
     )
 
 

@@ -34,7 +34,7 @@ def test_what_somebody_has_changed_since_is_named_and_left(kept):
     )
     assert (
         step.note
-        == "data.a; somebody else has changed these fields since, so they are not reverted: data.b"
+        == "data.a; somebody else has changed these fields since, so they are not reverted: data.b. Check their current values yourself"
     )
     assert "partly" in shown(kept)
 

@@ -24,7 +24,7 @@ def check_store(environments: Sequence[JsonObject], store: str) -> Iterator[Find
             yield Finding(
                 State.CHECK,
                 fault,
-                f"exempt the namespace {store} from the policy or quota that the message names.",
+                f"exempt namespace {store} from the policy or quota named above.",
             )
 
 

@@ -291,7 +291,7 @@ def _facts(
     yield (
         "Restores",
         [
-            volumes_in_words(volumes),
+            *([volumes_in_words(volumes)] if volumes or not counted else []),
             *volume_lines(volumes),
             *others,
             *([counted] if counted else []),

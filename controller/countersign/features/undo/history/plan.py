@@ -191,7 +191,7 @@ def step_for(
     if rewind.above and not (wanted or rewind.was_deleted):  # an earlier one came and went
         fields, wanted = rewind.open_above, rewind.above
     left = (
-        f"somebody else has changed these fields since, so they are not reverted: {listed(fields, _NAMED)}"
+        f"somebody else has changed these fields since, so they are not reverted: {listed(fields, _NAMED)}. Check their current values yourself"
         if fields
         else ""
     )
