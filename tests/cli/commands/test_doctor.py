@@ -408,7 +408,7 @@ def test_a_lease_in_another_namespace_is_not_the_operators():
         for finding in examine(forged, NOW)
         if finding.message.startswith("No operator is running.")
     ]
-    assert silent.remedy.startswith("kubectl -n guards get pods")
+    assert silent.remedy.startswith("check its pods with `kubectl -n guards get pods")
 
 
 def test_a_pod_that_is_not_ready_is_told_while_the_other_works():
@@ -432,7 +432,7 @@ def test_a_pod_that_is_not_ready_is_told_while_the_other_works():
     ]
     assert "ready: countersign-webhook (1 of 2), countersign-page (0 of 2). " in said.message
     assert said.state is State.CHECK
-    assert said.remedy.startswith("kubectl -n guards get pods")
+    assert said.remedy.startswith("check its pods with `kubectl -n guards get pods")
 
 
 @pytest.mark.parametrize("path", ["/var/log/calico/cni", "/"])
