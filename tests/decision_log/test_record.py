@@ -172,13 +172,13 @@ TABLE = {
     "changed and hashed again": (
         lambda x: [x[0], x[1], rehashed(x[2], decision="Allow"), x[3]],
         [
-            f"Record 3 of {P1} does not fit to the record before or after it: one of them was changed or replaced."
+            f"Record 3 of {P1} breaks the hash chain with the record before or after it: one of them was changed or replaced."
         ],
     ),
     "changed and hashed again, newest first": (
         lambda x: [x[3], rehashed(x[2], decision="Allow"), x[1], x[0]],
         [
-            f"Record 2 of {P1} does not fit to the record before or after it: one of them was changed or replaced."
+            f"Record 2 of {P1} breaks the hash chain with the record before or after it: one of them was changed or replaced."
         ],
     ),
     "changed and hashed again, beside the true one": (
@@ -194,13 +194,13 @@ TABLE = {
     "a member twice": (
         lambda x: [x[0], '{"decision":"Allow",' + x[1][1:], *x[2:]],
         [
-            "A record names a member twice, so that readers would differ about it.",
+            "A record has a duplicate JSON key, so parsers could read it differently.",
             f"Record 1 of {P1} is missing.",
         ],
     ),
     "a member of a member twice, and hashed again": (
         lambda x: [*x[:3], x[3].replace('"target":{', '"target":{"name":"other",')],
-        ["A record names a member twice, so that readers would differ about it."],
+        ["A record has a duplicate JSON key, so parsers could read it differently."],
     ),
     "its hash changed": (
         lambda x: [x[0], change(x[1], hash=FAR), *x[2:]],
@@ -230,12 +230,12 @@ TABLE = {
     ),
     "a beginning that continues something": (
         lambda x: [rehashed(x[0], prev=FAR)],
-        [f"Record 0 of {P1} does not fit"],
+        [f"Record 0 of {P1} breaks the hash chain"],
     ),
-    "torn": (lambda x: [x[0], x[1][:99], *x[1:]], ["A record is not whole: "]),
+    "torn": (lambda x: [x[0], x[1][:99], *x[1:]], ["A record is incomplete: "]),
     "its beginning torn off": (
         lambda x: [x[0], x[1][1:], *x[2:]],
-        ["A record is not whole: ", f"Record 1 of {P1} is missing."],
+        ["A record is incomplete: ", f"Record 1 of {P1} is missing."],
     ),
     "a boolean for a number": (
         lambda x: [change(x[0], seq=False), *x[1:]],
@@ -243,7 +243,7 @@ TABLE = {
     ),
     "deep nonsense": (
         lambda x: [*x, '{"a":' * 100_000],
-        ["A record is not whole: it is nested too deeply."],
+        ["A record is incomplete: it is nested too deeply."],
     ),
 }
 

@@ -37,7 +37,7 @@ def test_a_whole_log_holds_whatever_was_seen_of_it():
 def test_an_end_that_was_cut_off():
     lines, witnesses = log()
     assert said(lines[:3], *witnesses[:4]) == [
-        "Line 1 of the witnesses names record 3 of webhook-a/p1, but the last record of that process is 2: somebody cut off the end."
+        "Line 1 of the witnesses names record 3 of webhook-a/p1, but the last record of that process is 2: the end of the log is missing."
     ]
 
 
@@ -46,7 +46,7 @@ def test_a_chain_that_was_made_anew():
     _, witnesses = log()
     forged, _ = log(word="alice")
     (sentence,) = said(forged, witnesses[3])
-    assert sentence.endswith("the log has another record 3: somebody wrote a new chain.")
+    assert sentence.endswith("the log has another record 3: the hash chain was rewritten.")
 
 
 def test_a_process_that_is_missing_as_a_whole():

@@ -208,7 +208,7 @@ class Story:
         ran = self._ok(
             self.alice, f"kubectl countersign log show decisions.jsonl | grep {self.request}"
         )
-        for words in ("Refuse  Pending", "Allow   Accepted", "signed by bob"):
+        for words in ("Refuse  Pending", "Allow   Accepted", "approved by bob"):
             expect(words in ran.text, f"the log was to say “{words}”")
         self._ok(self.alice, "kubectl countersign log verify decisions.jsonl")
 

@@ -100,4 +100,4 @@ def test_a_truncated_log_shows_against_its_witnesses(cluster, tmp_path, capsys, 
     log.write_text("".join(f"{json.dumps(record)}\n" for record in kept))
     assert verify_command(["--rotated", str(log)]) == 0, "by itself it shows nothing"
     assert verify_command(command) == 1
-    assert "somebody cut off the end" in capsys.readouterr().err
+    assert "the end of the log is missing" in capsys.readouterr().err

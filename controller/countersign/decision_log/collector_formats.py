@@ -110,7 +110,7 @@ _KINDS: Final = (
     ),
     (
         r"\s*[\[{]",
-        "It looks like JSON of something else: export the stdout of the pods countersign-webhook, with whole lines",
+        "It looks like other JSON: export the stdout of the pods countersign-webhook, with whole lines",
     ),
 )
 
@@ -160,7 +160,9 @@ def unwrapped(entry: str, depth: int = _DEEPEST) -> list[Found]:
             return []
         if not prefix:
             return (
-                [Found({}, text, "is not whole: its beginning is missing")] if _HASH in text else []
+                [Found({}, text, "is incomplete: its beginning is missing")]
+                if _HASH in text
+                else []
             )
         text = text[prefix.end() :]
     text = text.rstrip(", \t]" if text.startswith("{") else ", \t")  # a line from a JSON list
@@ -168,7 +170,7 @@ def unwrapped(entry: str, depth: int = _DEEPEST) -> list[Found]:
         value = _parse(text)
     except ValueError as error:
         is_torn = _HASH in text or (depth == _DEEPEST and text.startswith('{"'))
-        return [Found({}, text, f"is not whole: {error}")] if is_torn else []
+        return [Found({}, text, f"is incomplete: {error}")] if is_torn else []
     return _records(value, text, depth)
 
 
@@ -193,7 +195,9 @@ def _records(value: Any, text: str, depth: int) -> list[Found]:
         )
     if type(value) is _Twice:
         return [
-            Found(dict(value), text, "names a member twice, so that readers would differ about it")
+            Found(
+                dict(value), text, "has a duplicate JSON key, so parsers could read it differently"
+            )
         ]
     if _ADDED.isdisjoint(value):
         return [Found(value, text)]

@@ -66,7 +66,7 @@ def readable(record: JsonObject) -> str:
         return f"{time}  {canonical({key: value for key, value in record.items() if key not in _CHAIN})}"
     reason = text(record, "fault") or text(record, "reason")
     signed = (
-        f", signed by {_listed(record, 'reviewers')}"
+        f", approved by {_listed(record, 'reviewers')}"
         if text(record, "reason") == "Approved"
         else ""
     )

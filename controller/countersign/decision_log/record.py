@@ -291,7 +291,7 @@ def _linked(result: Verification, process: str, seq: int, prev: str, stated: str
             else f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
         )
     if not chain.add(seq, prev, stated, result.records):
-        return f"Record {seq} of {process} does not fit to the record before or after it: one of them was changed or replaced."
+        return f"Record {seq} of {process} breaks the hash chain with the record before or after it: one of them was changed or replaced."
     return ""
 
 

@@ -55,8 +55,8 @@ def lost(
         if not chain:
             yield f"{named}, but the log has no record of that process. If the log was rotated, add --rotated."
         elif witness.seq > chain.last:
-            yield f"{named}, but the last record of that process is {chain.last}: somebody cut off the end."
+            yield f"{named}, but the last record of that process is {chain.last}: the end of the log is missing."
         elif witness.seq < chain.first:
             yield f"{named}, but the first record of that process is {chain.first}. If the log was rotated, add --rotated."
         else:
-            yield f"{named}, but the log has another record {witness.seq}: somebody wrote a new chain."
+            yield f"{named}, but the log has another record {witness.seq}: the hash chain was rewritten."

@@ -138,7 +138,7 @@ class TestShow:
             "2026-11-22 21:00:00  Refuse  Pending      kiro (run by alice): DELETE namespaces payments (delete-namespace-payments-3f9a1c2e)",
             "2026-11-22 21:00:00  Allow   Accepted     bob@example.com: Approve delete-namespace-payments-3f9a1c2e",
             "2026-11-22 21:00:00  Allow   Approved     kiro (run by alice): DELETE namespaces payments "
-            "(delete-namespace-payments-3f9a1c2e), signed by bob, carol",
+            "(delete-namespace-payments-3f9a1c2e), approved by bob, carol",
             "2026-11-22 21:00:00  Refuse  DryRun       kiro (run by alice): DELETE persistentvolumeclaims shop/data (dry run)",
             "2026-11-22 21:00:00  Deny    Kubelet      kiro (run by alice): get /logs",
         ]
@@ -224,7 +224,7 @@ class TestAgainstWitnesses:
         assert verify_command(["--against", str(witnesses), cut]) == 1
         said = capsys.readouterr().err
         assert "Line 3 of the witnesses names record 3" in said
-        assert "the last record of that process is 1: somebody cut off the end." in said
+        assert "the last record of that process is 1: the end of the log is missing." in said
 
     def test_the_cluster_is_asked_for_its_witnesses(self, tmp_path, monkeypatch):
         found = lines()

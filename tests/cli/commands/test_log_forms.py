@@ -319,8 +319,8 @@ OTHERS = {
         "It looks like YAML: export JSON instead",
     ),
     "zip": (b"PK\x03\x04\x14\x00", "It looks like a zip archive"),
-    "other JSON": (b'{"level":"info"}\n', "It looks like JSON of something else: export"),
-    "no end of lists": (b"[" * 1_000_000, "It looks like JSON of something else: export"),
+    "other JSON": (b'{"level":"info"}\n', "It looks like other JSON: export"),
+    "no end of lists": (b"[" * 1_000_000, "It looks like other JSON: export"),
     "no JSON, on one line": (b'{""' * 1_000_000, "It begins with "),
     "other text": (b"Dear \x1b[31mBob\n", "It begins with 'Dear \\x1b[31mBob'."),
 }
