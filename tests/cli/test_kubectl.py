@@ -170,3 +170,24 @@ def test_the_servers_path_is_added_only_where_kubectl_drops_it(
     esac"""
     install(tmp_path, monkeypatch, script)
     assert Kubectl().raw("get", "/api") == [f"--raw={path}"]
+
+
+@pytest.mark.parametrize(
+    ("verb", "resource", "group", "names_the_role"),
+    [
+        ("list", "changerequests", "kube-countersign.dev", True),
+        ("create", "approvals", "kube-countersign.dev", True),
+        ("create", "reviewers", "kube-countersign.dev", False),
+        ("list", "deployments", "apps", False),
+        ("create", "pods/portforward", "", False),
+    ],
+)
+def test_a_cluster_role_is_suggested_only_if_it_grants_the_request(
+    kubectl_says, verb, resource, group, names_the_role
+):
+    kubectl_says(
+        f'Error from server (Forbidden): x is forbidden: User "bob" cannot {verb} resource "{resource}" in API group "{group}"'
+    )
+    with pytest.raises(KubectlError, match="Ask a cluster administrator") as caught:
+        Kubectl().read("get", "something")
+    assert ("countersign-reviewer" in str(caught.value)) is names_the_role

@@ -238,3 +238,12 @@ def test_people_confirm_only_where_they_are_held_back(capsys):
     with pytest.raises(SystemExit):
         main(["protect", "shop", "--people-confirm", "--from", "Agents"])
     assert "has no effect with --from Agents" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("flags", "is_named"), [([], True), (["--required=2"], False)])
+def test_the_default_number_of_approvals_is_named(monkeypatch, capsys, flags, is_named):
+    cluster = FakeKubectl(PAYMENTS, *map(reviewer, ("alice", "bob", "carol")))
+    for module in ("commands.protect", "apply"):
+        monkeypatch.setattr(f"countersign.cli.{module}.kubectl_of", lambda _: cluster)
+    assert main(["protect", "payments", "--yes", *flags]) == 0
+    assert ("will require 2 approvals, the default" in capsys.readouterr().out) is is_named

@@ -5,6 +5,7 @@ import tracemalloc
 from datetime import UTC, datetime, timedelta
 
 import pytest
+import yaml
 
 from countersign.cli.commands.report import Row, case_of, cases_in_log, report_command, rows_of
 from countersign.decision_log.reader import records_in
@@ -202,6 +203,8 @@ def test_the_command_looks_back_so_far(tmp_path, capsys):
     assert row.split() == ["kiro", "default", "1", "0", "0", "0", "-", "-"]
     assert report_command(["--log", str(log), "--since=30d", "-o", "json"]) == 0
     [found] = json.loads(capsys.readouterr().out)
+    assert report_command(["--log", str(log), "--since=30d", "-o", "yaml"]) == 0
+    assert yaml.safe_load(capsys.readouterr().out) == [found]
     assert (found["held"], found["environments"], found["medianSecondsToSign"]) == (
         2,
         ["default"],

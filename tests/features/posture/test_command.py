@@ -5,9 +5,10 @@ kubectl writes it or from the cluster.
 import json
 
 import pytest
+import yaml
 
 from countersign.features.posture.command import posture_command
-from tests.support.fake_kubectl import install
+from tests.support.fake_kubectl import Screen, install
 
 RBAC = "rbac.authorization.k8s.io/v1"
 KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
@@ -155,3 +156,23 @@ def test_without_a_file_the_cluster_is_read(tmp_path, monkeypatch, capsys):
     asked = (tmp_path / "asked").read_text()
     assert asked.startswith("--context=prod get clusterroles,")
     assert asked.endswith("--all-namespaces -o json\n")
+
+
+def test_a_terminal_gets_formatted_text_unless_markdown_is_requested(tmp_path, monkeypatch):
+    monkeypatch.setenv("NO_COLOR", "1")
+    monkeypatch.setattr("sys.stdout", screen := Screen())
+    assert posture_command([written(tmp_path)]) == 1
+    shown = screen.getvalue()
+    assert "Agent kiro\n  CanWritePolicies (direct bypass)\n" in shown
+    assert "ClusterRoleBinding/kiro" in shown
+    assert not {"#", "*"} & set(shown)
+    posture_command([written(tmp_path), "--output=markdown"])
+    assert screen.getvalue().removeprefix(shown).startswith("# What agents could do\n")
+
+
+def test_yaml_output_contains_the_same_data_as_json(tmp_path, capsys):
+    assert posture_command([written(tmp_path), "-o", "json"]) == 1
+    as_json = json.loads(capsys.readouterr().out)
+    assert posture_command([written(tmp_path), "-o", "yaml"]) == 1
+    as_yaml = capsys.readouterr().out
+    assert (as_yaml.splitlines()[0], yaml.safe_load(as_yaml)) == ("held: false", as_json)

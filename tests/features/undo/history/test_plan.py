@@ -4,6 +4,7 @@ import argparse
 import io
 
 import pytest
+import yaml
 
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.changes import show_changes
@@ -100,6 +101,16 @@ def test_a_difference_hides_the_values_of_secrets(kept):
     said = shown(kept, names=["payments/key"])
     assert '-  a: "*** (before)"\n+  a: "*** (after)"\n' in said
     assert "hunter" not in said
+
+
+def test_programs_get_the_released_verdicts_and_people_get_plain_words(kept, capsys):
+    kept.create(data={"a": "1"})
+    kept.change(a="2")
+    kept.change(a="people's", by="")
+    show_changes(kept, Terminal(), Choice(), kept.world.now, output="yaml")
+    [change] = yaml.safe_load(capsys.readouterr().out)["changes"]
+    assert change["undo"] == "no: changed since"
+    assert "no: somebody else changed the same fields since" in shown(kept)
 
 
 def test_people_choose_changes(kept):

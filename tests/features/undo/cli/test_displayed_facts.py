@@ -1,0 +1,44 @@
+"""What `undo` displays about a deletion's time."""
+
+import pytest
+
+from countersign.features.undo.cli.retained_records import Record, describe_deletion_time
+from countersign.features.undo.history.entry import DELETE, UPDATE, Entry, Place
+from countersign.kube.times import render_time
+from tests.support.objects import HOUR, KIRO, NOW
+
+SHOP = Place("", "v1", "namespaces", "", "shop")
+TOLD = {
+    "target": {"resource": "namespaces", "name": "shop", "uid": "shop-1"},
+    "requester": KIRO,
+    "signers": ["bob"],
+    "approved": render_time(NOW),
+    "volumes": [{"name": "pv"}],
+    "history": {
+        "uids": ["shop-1"],
+        "since": render_time(NOW - HOUR),
+        "usable": render_time(NOW + 9 * HOUR),
+    },
+}
+RECORD = Record("delete-namespace-shop-1", "countersign", {}, TOLD, "")
+RELEASED = {
+    "pv": {"status": {"phase": "Released", "lastPhaseTransitionTime": render_time(NOW + 6 * HOUR)}}
+}
+
+
+def entry(hours, operation=DELETE, uid="shop-1"):
+    return Entry("change-1", NOW + hours * HOUR, NOW, operation, SHOP, uid, ("kiro",), KIRO)
+
+
+@pytest.mark.parametrize(
+    ("entries", "volumes", "shown"),
+    [
+        ([entry(5)], {}, "5h ago"),
+        ([entry(5)], RELEASED, "5h ago"),
+        ([entry(1, UPDATE), entry(2, uid="earlier"), entry(5)], {}, "5h ago"),
+        ([], RELEASED, "4h ago"),
+        ([], {}, "at most 10h ago"),
+    ],
+)
+def test_the_deletion_time_comes_from_the_best_evidence(entries, volumes, shown):
+    assert describe_deletion_time(RECORD, entries, volumes, NOW + 10 * HOUR) == shown
