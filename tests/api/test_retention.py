@@ -1,7 +1,5 @@
 """The retention that the operator writes into a change request."""
 
-from dataclasses import replace
-
 import pytest
 
 from countersign.api.sentences import parse_retention
@@ -15,8 +13,7 @@ ALL = "every object in it, with Secrets"
 
 def test_a_loss_is_still_named_after_a_claim_has_been_bound():
     story = Story()
-    operator = Operator(story.world)
-    operator.keeping._history = replace(operator.keeping._history, keeps=False)
+    operator = Operator(story.world, history=False)
     story.delete()
     assert see(operator)["kept"] == f"Lost for good: {ALL}."
     disk(story.world)
@@ -30,8 +27,7 @@ def test_a_loss_is_still_named_after_a_claim_has_been_bound():
 def test_the_fields_and_the_sentence_agree_before_and_after_approval(records, duration):
     story = Story()
     story.change("protectedenvironments", "default", keepDeleted=duration)
-    operator = Operator(story.world)
-    operator.keeping._history = replace(operator.keeping._history, keeps=records)
+    operator = Operator(story.world, history=records)
     disk(story.world)
     story.delete()
     pending = see(operator)

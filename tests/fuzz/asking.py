@@ -27,7 +27,7 @@ GROUND: Final = {
     Reason.COVERED: "covered",
     Reason.GLASS_BROKEN: "glass",
 }
-EXCUSES: Final = ("is not known here yet", "changing the same change request")
+EXCUSES: Final = ("is not in the webhook's cache yet", "changing the same change request")
 
 seen: Counter[str] = Counter()
 """How often each answer was given in this process: a fuzzer that is never allowed anything has
@@ -157,4 +157,4 @@ class Asking(RuleBasedStateMachine):
         return self.late if late else self.healthy
 
     def new_replica(self) -> Replica:
-        return self.story.replica(cool_off=COOL_OFF, ttl=TTL, most=1000)
+        return self.story.replica(cool_off=COOL_OFF, request_ttl=TTL, max_open_requests=1000)

@@ -17,7 +17,7 @@ from tests.support.world import path_of
 @pytest.fixture
 def small(story):
     """A replica that lets three wait."""
-    return story.replica(most=3)
+    return story.replica(max_open_requests=3)
 
 
 def fill(story, replica, count, *, by=KIRO_USER, first=0):
@@ -49,12 +49,10 @@ def test_past_the_limit_nothing_is_opened_and_the_refusal_says_so(story, small):
         "TOO MANY OPEN CHANGE REQUESTS: tell the person you work for, and end this task here."
     )
     assert (
-        'Not deleted: namespace "team-4" on prod-eu-1. Countersign has opened no change request for it'
+        'Not deleted: namespace "team-4" on prod-eu-1. No change request was created for it'
         in first
     )
-    assert second.startswith(
-        "3 change requests of this requester wait for human signatures. The limit is 3."
-    )
+    assert second.startswith("3 change requests of this requester are pending, and the limit is 3.")
     assert all(request.meta.name in answer.message for request in story.world.requests())
     assert answer.audit["reason"] == "Limited"
     assert answer.audit["agents"] == "kiro"
@@ -233,7 +231,7 @@ def test_at_the_limit_it_looks_at_each_target_now_and_then(story):
 
     What could not be read still waits.
     """
-    many = story.replica(most=30)
+    many = story.replica(max_open_requests=30)
     ask_for_claims(story, many, 30)
     looks(many)
     many.live.broken = "target"
@@ -292,19 +290,19 @@ def test_minted_accounts_of_one_identity_share_a_bound(story, small):
         for number in range(17)
     ]
     assert reasons(answers) == [Reason.PENDING] * 15 + [Reason.LIMITED] * 2
-    assert "15 change requests of the agent identity crowd wait" in answers[-1].message
+    assert "15 change requests of the AgentIdentity crowd are pending" in answers[-1].message
 
 
 def test_all_requesters_together_are_bounded(story):
     """Whoever forges reviews can be anybody."""
-    one = story.replica(most=1)
+    one = story.replica(max_open_requests=1)
     story.change("protectedenvironments", "default", protectFrom="People")
     answers = [
         fill(story, one, 1, by=user(f"forged-{number}@example.com"), first=number)[0]
         for number in range(52)
     ]
     assert reasons(answers) == [Reason.PENDING] * 50 + [Reason.LIMITED] * 2
-    assert "50 change requests of all requesters together wait" in answers[-1].message
+    assert "50 change requests of all requesters together are pending" in answers[-1].message
 
 
 def test_a_human_past_the_limit_reads_the_same_facts(story, small):
