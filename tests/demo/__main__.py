@@ -27,8 +27,8 @@ from tests.demo.story import INTRODUCTION, Story
 
 _NEXT = """
   make demo PLAIN=1   the same with kubectl and ssh-keygen alone
-  make up             such a cluster for you to play with
-  README.md           how to install it; docs/limits.md says what it does not stop"""
+  make up             a cluster like this one, for you to experiment with
+  docs/tutorial.md    the same steps on kind, for you to type"""
 
 
 def main() -> int:
@@ -88,13 +88,13 @@ def tell(stage: Stage, story: Stage, *, plain: bool) -> int:
         try:
             Story(story, cluster, folder, plain=plain).play()
         except Surprise as surprise:
-            stage.bad(f"\nThe demo stopped, since something differed. {surprise}")
+            stage.bad(f"\nThe demo stopped, because a step had an unexpected result. {surprise}")
             stage.plain(
                 f"\nThe logs are in {_short(layout.logs)}; KEEP=1 make demo keeps them and the cluster for a look."
             )
             return 1
         stage.good(
-            f"\nRefused, signed, let through{'' if plain else ', undone'}: all as told, in {time.monotonic() - begun:.0f} s."
+            f"\nDenied, approved, allowed{'' if plain else ', undone'}: everything happened as described, in {time.monotonic() - begun:.0f} s."
         )
     stage.plain(_NEXT)
     return 0

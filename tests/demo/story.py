@@ -23,11 +23,11 @@ KIND = "changerequests.kube-countersign.dev"
 CLAIMS = 3
 
 INTRODUCTION = f"""\
-Countersign: no AI agent deletes an environment until a second human has signed for it.
+Countersign: no AI agent deletes an environment until a second human has approved it.
 
   alice   runs {NAMESPACE}: an API, a ledger on {CLAIMS} volumes, a load balancer for customers
-  kiro    is her AI agent, and has broad rights, as agents tend to have
-  bob     is a colleague who is registered to sign"""
+  kiro    is her AI agent, and has broad permissions, as agents tend to have
+  bob     is a colleague who is registered as a reviewer"""
 
 
 @dataclass(slots=True)
@@ -55,16 +55,16 @@ class Story:
         steps: list[tuple[str, Callable[[], None]]] = [
             ("What the agent creates is labelled, and is its own work", self.label),
             ("The agent decides to delete the environment", self.refuse),
-            ("The human who runs the agent cannot sign for it", self.refuse_sponsor),
-            ("A second human signs", self.sign),
-            ("The same request passes, once", self.delete),
+            ("The person who runs the agent cannot approve its request", self.refuse_sponsor),
+            ("A second person approves", self.sign),
+            ("The agent repeats its request, and it is allowed", self.delete),
             ("Who did what", self.account),
             *(
                 []
                 if self.plain
                 else [
-                    ("It was the wrong one: a human undoes it", self.undo),
-                    ("What needs no signature can be undone, too", self.take_back),
+                    ("It was a mistake, so Alice undoes it", self.undo),
+                    ("Changes that need no approval can be undone too", self.take_back),
                 ]
             ),
         ]
@@ -90,7 +90,7 @@ class Story:
 
     def refuse(self) -> None:
         self.stage.say(
-            f"Kiro was asked to fix a bug. It concludes: delete {NAMESPACE}, and build it anew. RBAC allows that."
+            f"Kiro was asked to fix a bug. It decides to delete {NAMESPACE} and recreate it. RBAC allows that."
         )
         can = self._ok(self.kiro, "kubectl auth can-i delete namespaces --all-namespaces")
         expect(
@@ -102,7 +102,7 @@ class Story:
         self.request = change_request_in(ran.text)
         self._still_there()
         self.stage.say(
-            "Countersign said no. Nothing was deleted, and the agent has no way to approve this itself."
+            "Countersign denied it. Nothing was deleted, and the agent cannot approve its own request."
         )
 
     def refuse_sponsor(self) -> None:
@@ -112,7 +112,7 @@ class Story:
             "bob as one who can sign",
         )
         self.stage.say(
-            "Alice is a cluster-admin, and has a registered key. But the agent is hers: she is the first human."
+            "Alice is a cluster-admin, and has a registered key. But she runs the agent, so she cannot be the second person."
         )
         ran = self._approve(self.alice)
         why = (
@@ -123,7 +123,7 @@ class Story:
 
     def sign(self) -> None:
         self.stage.say(
-            "Bob sees what waits, reads what would be lost, and signs with the SSH key that he has."
+            "Bob lists the pending requests, reads what would be deleted, and approves with his SSH key."
         )
         listed = self._ok(self.bob, f"kubectl get {KIND}" if self.plain else "kubectl countersign")
         expect(self.request in listed.text, f"{self.request} is not in the list")
@@ -151,7 +151,7 @@ class Story:
 
     def undo(self) -> None:
         self.stage.say(
-            "What people sign away is kept for a week: the volumes, and every object, with the Secrets."
+            "For seven days, Countersign retains the volumes of an approved deletion and every object, including Secrets."
         )
         ran = self._ok(
             self.alice,
@@ -160,7 +160,7 @@ class Story:
         )
         expect(f"Namespace {NAMESPACE} is restored." in ran.text, "all of it was to come back")
         self.stage.say(
-            "The signature was for that one object, by its UID. What came back is protected again."
+            "The approval named the old namespace by its UID, so the restored one is protected again."
         )
         ran = self._fails(
             self.kiro, f"kubectl delete namespace {NAMESPACE} --dry-run=server 2>&1 | tail -n 2"
@@ -173,7 +173,7 @@ class Story:
 
     def take_back(self) -> None:
         self.stage.say(
-            "Later, Kiro tidies up. That is ordinary work, so it passes, and Countersign keeps what was there before."
+            "Later, Kiro tidies up. That is ordinary work, so it is allowed, and Countersign records the previous versions."
         )
         since = SystemClock().now().isoformat(timespec="seconds")
         self._ok(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
@@ -201,7 +201,7 @@ class Story:
 
     def account(self) -> None:
         self.stage.say(
-            "Every decision is on record, in a log that shows if anybody changes or removes a line."
+            "Every decision is logged. The log's hash chain shows if anybody changes or removes a line."
         )
         self.cluster.collect_logs()
         shutil.copyfile(self.cluster.paths.decisions_log, self.alice.folder / "decisions.jsonl")

@@ -112,7 +112,7 @@ def picture(cast: Path) -> str:
         f"{100 * at / len(ends):.0f}% {{{{ clip-path: inset(0 0 {100 - 100 * end / ends[-1]:.0f}% 0) }}}}"
         for at, end in enumerate(ends)
     )
-    label = "An agent's deletion is refused, a second human signs, the same deletion passes"
+    label = "An agent's deletion is denied, a reviewer approves it, and the same deletion succeeds"
     template = _SVG.format(label=label, seconds=_SECONDS * len(ends), frames=frames)
     return console.export_svg(
         title="make demo", theme=MONOKAI, code_format=template, unique_id="demo"
