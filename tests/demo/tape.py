@@ -19,7 +19,7 @@ CAST, PICTURE = ROOT / "docs" / "demo.cast", ROOT / "docs" / "demo.svg"
 _HEIGHT = 32
 # Refused, signed, let through: the lines with which the picture's three commands end. Of the
 # refusal more follows.
-_MOMENTS = ("Error from server (Forbidden): ", "bob signed: ", 'namespace "payments" deleted')
+_MOMENTS = ("Error from server (Forbidden): ", "bob approved. ", 'namespace "payments" deleted')
 _SECONDS = 3
 _PROMPT = re.compile(r"\x00\n\x1b\[1m\w+\$")
 
@@ -112,7 +112,7 @@ def picture(cast: Path) -> str:
         f"{100 * at / len(ends):.0f}% {{{{ clip-path: inset(0 0 {100 - 100 * end / ends[-1]:.0f}% 0) }}}}"
         for at, end in enumerate(ends)
     )
-    label = "An agent's deletion is refused, a second human signs, the same deletion passes"
+    label = "An agent's deletion is denied, a reviewer approves it, and the same deletion succeeds"
     template = _SVG.format(label=label, seconds=_SECONDS * len(ends), frames=frames)
     return console.export_svg(
         title="make demo", theme=MONOKAI, code_format=template, unique_id="demo"
