@@ -7,13 +7,14 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
 from datetime import timedelta
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, TypeVar
 
 from countersign.app.webhook_wiring import WebhookAdapters, build_webhook_services
 from countersign.cache.live_read import ApiLiveLook
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Answer
+from countersign.features.authorizer.authorize import Authorizing
 from countersign.features.authorizer.metrics import AccessCounters
 from countersign.features.authorizer.webhook_wiring import build_authorizer
 from countersign.kube.errors import UnableError
@@ -142,9 +143,11 @@ class Replica:
             ),
         )
         self.review = self.services.review
-        self.authorizing = build_authorizer(
-            self.services.context, AccessCounters(self.metrics.registry)
-        )
+
+    @cached_property
+    def authorizing(self) -> Authorizing:
+        """The service behind /authorize."""
+        return build_authorizer(self.services.context, AccessCounters(self.metrics.registry))
 
     def ask(self, request: Request, *, seconds: float = 8.0, rules: bool = False) -> Answer:
         return at_once(

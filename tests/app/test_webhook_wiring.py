@@ -1,0 +1,61 @@
+"""The webhook's application with every feature on, as app/webhook_wiring.py builds it."""
+
+from types import SimpleNamespace
+
+import httpx
+import pytest
+from fastapi.routing import iter_route_contexts
+
+from countersign.api.history import store_of
+from countersign.app.webhook_wiring import build_webhook_app
+from tests.support.replicas import Story
+
+PROBES = {"/livez", "/readyz", "/metrics"}
+
+
+@pytest.fixture
+def story():
+    return Story()
+
+
+@pytest.fixture
+def app(story):
+    replica = story.replica(history=True, authorizer=True, client_names=("kube-apiserver",))
+    return build_webhook_app(replica.services)
+
+
+@pytest.fixture
+def review_paths(story, app):
+    """The path of every route but the probes, so that a new route is tested too."""
+    store = story.world.create("namespaces", store_of("countersign"))
+    paths = {route.path.partition("{")[0] for route in iter_route_contexts(app.routes)} - PROBES
+    assert paths >= {"/validate", "/rules", "/label", "/heartbeat", "/history", "/authorize"}
+    return sorted(paths - {"/history"} | {f"/history/{store['metadata']['uid']}"})
+
+
+async def post_invalid_body(app, paths, *, client_name):
+    """The HTTP status by path."""
+    connection = SimpleNamespace(
+        client_name=client_name, heard=lambda: None, web=SimpleNamespace(leaving=False)
+    )
+
+    async def serve(scope, receive, send):
+        await app({**scope, "state": {"connection": connection}}, receive, send)
+
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(serve), base_url="http://x") as http:
+        return {path: (await http.post(path, content=b"{")).status_code for path in paths}
+
+
+@pytest.mark.parametrize(("client_name", "status"), [("", 403), ("kube-apiserver", 400)])
+async def test_every_review_route_checks_the_client_certificate_before_it_parses(
+    app, review_paths, client_name, status
+):
+    statuses = await post_invalid_body(app, review_paths, client_name=client_name)
+    assert statuses == dict.fromkeys(review_paths, status)
+
+
+@pytest.mark.usefixtures("review_paths")
+async def test_history_is_not_found_without_its_secret_path(app):
+    paths = ["/history", "/history/guess"]
+    statuses = await post_invalid_body(app, paths, client_name="kube-apiserver")
+    assert statuses == dict.fromkeys(paths, 404)
