@@ -2,14 +2,12 @@
 force within a minute, and `helm test` says so.
 """
 
-import json
 import time
 
 import pytest
 import yaml
 
 from countersign.api.names import cluster_name
-from countersign.app.selftest import NAME
 from tests.chart.reference import CHART
 from tests.chart.rendering import IMAGE
 from tests.controlplane import chart, docker, waiting
@@ -17,15 +15,12 @@ from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.kindbackend import KindBackend
 from tests.e2e import _life
+from tests.e2e._helm_test import helm, left
 
 pytestmark = pytest.mark.kind_only(
     reason="needs pods; tests/e2e/test_install.py has what a control plane without nodes can show"
 )
 IN_FORCE_WITHIN = 60.0
-
-
-def helm(cluster, *arguments):
-    return cluster.helm("alice", *arguments, "--namespace", NAMESPACE, timeout=300)
 
 
 def name_the_image(cluster):
@@ -40,7 +35,7 @@ def name_the_image(cluster):
         )
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="class")
 def seconds(cluster):
     """From `helm install` to in force, on a cluster where the agents' identities were there
     before.
@@ -68,7 +63,7 @@ def seconds(cluster):
         cluster.reset_values()
 
 
-def test_0_what_is_signed_for_is_deleted(cluster):
+def test_approved_namespace_deletion_is_executed(cluster):
     """The main job, through the chart's own Service and pods."""
     name, request = cluster.approved_deletion()
     cluster.delete_namespace("kiro", name).passed()
@@ -76,54 +71,36 @@ def test_0_what_is_signed_for_is_deleted(cluster):
     cluster.wait_for(request, "Executed")
 
 
-def test_1_no_other_value_is_needed_and_it_is_in_force_within_a_minute(cluster, seconds):
-    print(f"\nfrom helm install to in force: {seconds:.1f} s")
-    message = str(
-        cluster.api_as("kiro")
-        .request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
-        .body["message"]
+class TestInstallWithOnlyAnImage:
+    def test_install_with_only_an_image_protects_within_a_minute(self, cluster, seconds):
+        print(f"\nfrom helm install to in force: {seconds:.1f} s")
+        message = str(
+            cluster.api_as("kiro")
+            .request("DELETE", path("namespaces", "agents"), params={"dryRun": "All"})
+            .body["message"]
+        )
+        assert f'namespace "agents" on {cluster_name(cluster.uid)} ' in message
+        assert seconds <= IN_FORCE_WITHIN
+
+    @pytest.mark.usefixtures("seconds")
+    @pytest.mark.parametrize(
+        "flags",
+        [
+            pytest.param((), id="as documented"),
+            # The flag that everybody knows: it fails where a hook is not named as its pod.
+            pytest.param(
+                ("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")
+            ),
+        ],
     )
-    assert f'namespace "agents" on {cluster_name(cluster.uid)} ' in message
-    assert seconds <= IN_FORCE_WITHIN
-
-
-@pytest.mark.usefixtures("seconds")
-@pytest.mark.parametrize(
-    "flags",
-    [
-        pytest.param((), id="as documented"),
-        # The flag that everybody knows: it fails where a hook is not named as its pod.
-        pytest.param(
-            ("--logs",), id="with its logs", marks=pytest.mark.nightly(reason="the same again")
-        ),
-    ],
-)
-def test_2_helm_test_passes_and_leaves_nothing(cluster, flags):
-    began = time.monotonic()
-    answer = helm(cluster, "test", RELEASE, *flags)
-    print(f"\nhelm test: {time.monotonic() - began:.1f} s\n{answer.stdout}{answer.stderr}")
-    assert answer.returncode == 0, answer.stdout + answer.stderr
-    assert "IN FORCE after " in answer.stdout + answer.stderr
-    waiting.until(
-        lambda: not left(cluster), "all of the test was to go", explain=lambda: str(left(cluster))
-    )
-
-
-def left(cluster):
-    kinds = {
-        "pods": NAMESPACE,
-        "serviceaccounts": NAMESPACE,
-        "roles": NAMESPACE,
-        "rolebindings": NAMESPACE,
-    }
-    collections = [path(kind, namespace=namespace) for kind, namespace in kinds.items()]
-    collections += [
-        path(kind)
-        for kind in ("clusterroles", "clusterrolebindings", "agentidentities", "namespaces")
-    ]
-    return [
-        f"{each}/{obj['metadata']['name']}"
-        for each in collections
-        for obj in cluster.api.list(each)
-        if NAME in json.dumps(obj["metadata"])
-    ]
+    def test_helm_test_passes_and_cleans_up(self, cluster, flags):
+        began = time.monotonic()
+        answer = helm(cluster, "test", RELEASE, *flags)
+        print(f"\nhelm test: {time.monotonic() - began:.1f} s\n{answer.stdout}{answer.stderr}")
+        assert answer.returncode == 0, answer.stdout + answer.stderr
+        assert "IN FORCE after " in answer.stdout + answer.stderr
+        waiting.until(
+            lambda: not left(cluster),
+            "all of the test was to go",
+            explain=lambda: str(left(cluster)),
+        )
