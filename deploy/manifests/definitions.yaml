@@ -131,7 +131,7 @@ spec:
             - rule: (has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)
               message: 'an agent needs a sponsor, the person who runs it: name one in sponsors, or set sponsorFrom: Username'
           status:
-            description: What the operator has seen of this agent. `kubectl countersign doctor` explains it.
+            description: The observed state of this agent. `kubectl countersign doctor` explains it.
             properties:
               conditions:
                 description: Conditions by type.
@@ -432,7 +432,7 @@ spec:
             - rule: self == oldSelf
               message: this is immutable, because a signature covers it; create a new object instead
           status:
-            description: What the operator has seen of this signature.
+            description: Whether this Approval counts, as the operator has observed.
             properties:
               conditions:
                 description: Conditions by type.
@@ -567,7 +567,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: The change that was refused. Immutable, since people sign it.
+            description: The change that was denied. It is immutable, because approvals cover it.
             properties:
               cluster:
                 description: The cluster that this is about.
@@ -660,7 +660,8 @@ spec:
                 type: object
                 default: {}
               losses:
-                description: What nobody can rebuild. What is left out was not counted. The webhook counts again before it allows the change.
+                description: What the deletion destroys that manifests cannot recreate. An omitted field was not counted. The webhook counts again
+                  before it allows the change.
                 properties:
                   volumes:
                     maximum: 2147483647
@@ -675,7 +676,7 @@ spec:
                 type: object
                 default: {}
               requester:
-                description: Who asked, and for whom.
+                description: Who requested the change, and who sponsors that requester.
                 properties:
                   username:
                     description: The requester's name as the API server authenticated it.
@@ -756,7 +757,7 @@ spec:
             - rule: self == oldSelf
               message: this is immutable, because a signature covers it; create a new object instead
           status:
-            description: What the operator has seen of this request. Nobody else writes it. It can end a round, and never allows anything.
+            description: The observed state of this request. Only the operator writes it. It can end a request, but never allows a change.
             properties:
               conditions:
                 description: Conditions by type.
@@ -834,7 +835,7 @@ spec:
                 maxLength: 2048
                 type: string
               review:
-                description: What reviewers read about the target. The operator reads it once, when the request is new. Signatures do not cover
+                description: What reviewers read about the target. The operator reads it once, when the request is new. Approvals do not cover
                   it.
                 properties:
                   at:
@@ -890,7 +891,7 @@ spec:
               approvals:
                 description: The approvals that currently count.
                 items:
-                  description: One person's signature that counts.
+                  description: One reviewer's approval that counts.
                   properties:
                     reviewer:
                       description: The Reviewer.
@@ -1169,7 +1170,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: What is protected, from whom, by how many signatures.
+            description: What is protected, from whom, and how many approvals a change needs.
             properties:
               namespaces:
                 description: 'The namespaces of the environment. Default: all namespaces.'
@@ -1542,8 +1543,7 @@ spec:
             - protectFrom
             type: object
           status:
-            description: What the operator has seen of this environment. Decisions read only `lockdown`, which can refuse requests but never allow
-              one.
+            description: The observed state of this environment. Decisions read only `lockdown`, which can deny requests but never allow one.
             properties:
               conditions:
                 description: Conditions by type.
@@ -1750,7 +1750,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: Who this person is to the API server, and the keys that only this person holds.
+            description: A person's Kubernetes usernames, teams and public keys.
             properties:
               usernames:
                 description: All usernames under which the API server may see this person; each belongs to one Reviewer only.
@@ -1778,7 +1778,7 @@ spec:
                 description: The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes
                   it at once.
                 items:
-                  description: A public key that this person signs with.
+                  description: A public key with which this person approves.
                   properties:
                     name:
                       description: A name for the key, shown beside each approval.
@@ -1826,7 +1826,7 @@ spec:
                 description: Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm.
                   They cannot approve other requests. Adding one always requires approval.
                 items:
-                  description: A public key that this person signs with.
+                  description: A public key with which this person approves.
                   properties:
                     name:
                       description: A name for the key, shown beside each approval.
@@ -1874,7 +1874,7 @@ spec:
             - usernames
             type: object
           status:
-            description: What the operator has seen of this person's keys.
+            description: The observed state of this person's keys.
             properties:
               conditions:
                 description: Conditions by type.

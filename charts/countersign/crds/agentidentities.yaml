@@ -129,7 +129,7 @@ spec:
             - rule: (has(self.sponsors) && size(self.sponsors) > 0) || has(self.sponsorFrom)
               message: 'an agent needs a sponsor, the person who runs it: name one in sponsors, or set sponsorFrom: Username'
           status:
-            description: What the operator has seen of this agent. `kubectl countersign doctor` explains it.
+            description: The observed state of this agent. `kubectl countersign doctor` explains it.
             properties:
               conditions:
                 description: Conditions by type.

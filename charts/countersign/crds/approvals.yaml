@@ -107,7 +107,7 @@ spec:
             - rule: self == oldSelf
               message: this is immutable, because a signature covers it; create a new object instead
           status:
-            description: What the operator has seen of this signature.
+            description: Whether this Approval counts, as the operator has observed.
             properties:
               conditions:
                 description: Conditions by type.

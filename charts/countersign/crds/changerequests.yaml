@@ -45,7 +45,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: The change that was refused. Immutable, since people sign it.
+            description: The change that was denied. It is immutable, because approvals cover it.
             properties:
               cluster:
                 description: The cluster that this is about.
@@ -138,7 +138,8 @@ spec:
                 type: object
                 default: {}
               losses:
-                description: What nobody can rebuild. What is left out was not counted. The webhook counts again before it allows the change.
+                description: What the deletion destroys that manifests cannot recreate. An omitted field was not counted. The webhook counts again
+                  before it allows the change.
                 properties:
                   volumes:
                     maximum: 2147483647
@@ -153,7 +154,7 @@ spec:
                 type: object
                 default: {}
               requester:
-                description: Who asked, and for whom.
+                description: Who requested the change, and who sponsors that requester.
                 properties:
                   username:
                     description: The requester's name as the API server authenticated it.
@@ -234,7 +235,7 @@ spec:
             - rule: self == oldSelf
               message: this is immutable, because a signature covers it; create a new object instead
           status:
-            description: What the operator has seen of this request. Nobody else writes it. It can end a round, and never allows anything.
+            description: The observed state of this request. Only the operator writes it. It can end a request, but never allows a change.
             properties:
               conditions:
                 description: Conditions by type.
@@ -312,7 +313,7 @@ spec:
                 maxLength: 2048
                 type: string
               review:
-                description: What reviewers read about the target. The operator reads it once, when the request is new. Signatures do not cover
+                description: What reviewers read about the target. The operator reads it once, when the request is new. Approvals do not cover
                   it.
                 properties:
                   at:
@@ -368,7 +369,7 @@ spec:
               approvals:
                 description: The approvals that currently count.
                 items:
-                  description: One person's signature that counts.
+                  description: One reviewer's approval that counts.
                   properties:
                     reviewer:
                       description: The Reviewer.

@@ -45,7 +45,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: What is protected, from whom, by how many signatures.
+            description: What is protected, from whom, and how many approvals a change needs.
             properties:
               namespaces:
                 description: 'The namespaces of the environment. Default: all namespaces.'
@@ -418,8 +418,7 @@ spec:
             - protectFrom
             type: object
           status:
-            description: What the operator has seen of this environment. Decisions read only `lockdown`, which can refuse requests but never allow
-              one.
+            description: The observed state of this environment. Decisions read only `lockdown`, which can deny requests but never allow one.
             properties:
               conditions:
                 description: Conditions by type.

@@ -44,7 +44,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: Who this person is to the API server, and the keys that only this person holds.
+            description: A person's Kubernetes usernames, teams and public keys.
             properties:
               usernames:
                 description: All usernames under which the API server may see this person; each belongs to one Reviewer only.
@@ -72,7 +72,7 @@ spec:
                 description: The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes
                   it at once.
                 items:
-                  description: A public key that this person signs with.
+                  description: A public key with which this person approves.
                   properties:
                     name:
                       description: A name for the key, shown beside each approval.
@@ -120,7 +120,7 @@ spec:
                 description: Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm.
                   They cannot approve other requests. Adding one always requires approval.
                 items:
-                  description: A public key that this person signs with.
+                  description: A public key with which this person approves.
                   properties:
                     name:
                       description: A name for the key, shown beside each approval.
@@ -168,7 +168,7 @@ spec:
             - usernames
             type: object
           status:
-            description: What the operator has seen of this person's keys.
+            description: The observed state of this person's keys.
             properties:
               conditions:
                 description: Conditions by type.
