@@ -97,16 +97,16 @@ async def review(called, document=None, *, failing=None, environments=()):
             "namespaces/shop",
             {},
             "Mounted",
-            "running, 2 of 3 pods ready; behind Service web; at shop.example; data mounted by pod ",
+            "2 of 3 pods ready; behind Service web; serves shop.example; data mounted by pod ",
         ),
         ("namespaces/empty", {}, "Unused", "nothing runs"),
         (
             "deployments/web",
             {},
             "Mounted",
-            "running, 1 of 2 pods ready; behind Service web; at shop.example",
+            "1 of 2 pods ready; behind Service web; serves shop.example",
         ),
-        ("deployments/blue", {}, "Unused", "stopped"),
+        ("deployments/blue", {}, "Unused", "scaled to zero"),
         (
             "deployments/stuck",
             {},
@@ -121,11 +121,11 @@ async def review(called, document=None, *, failing=None, environments=()):
             "persistentvolumeclaims/blue",
             {},
             "Unused",
-            "not mounted; the stopped Deployment blue needs it",
+            "not mounted, but Deployment blue needs it when it runs again",
         ),
         ("persistentvolumes/pv", BOUND, "Mounted", "mounted by pod db-0"),
         ("persistentvolumes/pv", {**BOUND, "status": {"phase": "Released"}}, "Unused", "not bound"),
-        ("services/web", {}, "Serving", "running, 1 of 2 pods ready; at shop.example"),
+        ("services/web", {}, "Serving", "1 of 2 pods ready; serves shop.example"),
         (
             "services/old",
             {"spec": {"selector": {"app": "web", "colour": "blue"}}},
@@ -133,6 +133,18 @@ async def review(called, document=None, *, failing=None, environments=()):
             "nothing runs behind it",
         ),
         ("services/outside", {}, "Unknown", "it selects no pods"),
+        (
+            "services/db",
+            {
+                "spec": {
+                    "type": "ExternalName",
+                    "externalName": "db.example",
+                    "selector": {"a": "b"},
+                }
+            },
+            "Unknown",
+            "it points to the external name db.example",
+        ),
         ("ingresses/web", {}, "Serving", "it routes shop.example"),
         ("cronjobs/backup", {}, "Running", "schedule 0 3 * * *; it has never run"),
         ("cronjobs/paused", {"spec": {"suspend": True}}, "Unused", "suspended"),

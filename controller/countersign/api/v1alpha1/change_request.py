@@ -40,6 +40,7 @@ from countersign.kube.times import parse_time, render_time
 _Uid = Annotated[str, Field(max_length=128)]
 _Digest = Annotated[str, Field(max_length=71, pattern=DIGEST)]
 _Name = Annotated[str, Field(min_length=1, max_length=253)]
+_LabelValue = Annotated[str, Field(max_length=63)]
 _Username = Annotated[str, Field(min_length=1, max_length=1024)]
 
 
@@ -208,6 +209,36 @@ class SignatureModel(Closed):
     at: Annotated[Time | None, Field(description="When the Approval was created.")] = None
 
 
+class LabelChangeModel(Closed):
+    """A label that an agent has changed, according to the history."""
+
+    agent: Annotated[_Name, Field(description="The AgentIdentity that made the update.")]
+    at: Annotated[Time, Field(description="When the update was recorded.")]
+    on_namespace: Annotated[
+        bool, Field(description="Whether the label is on the target's namespace.")
+    ] = False
+    key: Annotated[
+        str,
+        Field(
+            max_length=317,
+            description="The label's key. Empty if the operator could not read what the update changed.",
+        ),
+    ] = ""
+    old: Annotated[
+        _LabelValue | None, Field(description="The previous value. Absent if the label was added.")
+    ] = None
+    new: Annotated[
+        _LabelValue | None, Field(description="The current value. Absent if the label was removed.")
+    ] = None
+
+
+class QuorumModel(Closed):
+    """Progress towards the required number of approvals."""
+
+    approved: Annotated[Count, Field(description="How many approvals count now.")]
+    required: Annotated[Count, Field(description="How many approvals are required now.")]
+
+
 class ReviewModel(Closed):
     """What reviewers read about the target.
 
@@ -241,6 +272,42 @@ class ReviewModel(Closed):
             json_schema_extra=ATOMIC,
         ),
     ] = ()
+    modified_by: Annotated[
+        str,
+        Field(max_length=63, description="The agent that last wrote the target, if one has."),
+    ] = ""
+    labels: Annotated[
+        dict[str, _LabelValue],
+        Field(
+            default_factory=dict,
+            max_length=16,
+            description="Up to 16 labels of the target, preferring those that look like production. Absent if they could not be read.",
+        ),
+    ]
+    namespace_labels: Annotated[
+        dict[str, _LabelValue],
+        Field(
+            default_factory=dict,
+            max_length=16,
+            description="Up to 16 labels of the namespace that contains the target.",
+        ),
+    ]
+    label_changes: Annotated[
+        tuple[LabelChangeModel, ...],
+        Field(
+            max_length=8,
+            description="Labels of the target or its namespace that agents have changed, as far back as the history reaches.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    object_names: Annotated[
+        dict[str, Annotated[tuple[_Name, ...], Field(max_length=5, json_schema_extra=ATOMIC)]],
+        Field(
+            default_factory=dict,
+            max_length=64,
+            description="For a namespace: the names of up to five objects of each resource in status.impact.",
+        ),
+    ]
 
 
 class ChangeRequestStatus(Status):
@@ -273,6 +340,7 @@ class ChangeRequestStatus(Status):
         ),
     ] = ""
     review: ReviewModel | None = None
+    quorum: QuorumModel | None = None
     approvals: Annotated[
         tuple[SignatureModel, ...],
         Field(

@@ -8,11 +8,12 @@ import asyncio
 import logging
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import Final, TypeVar
 
-from countersign.api.names import ANNOTATION_CREATED_BY, PERSON
+from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, PERSON
 from countersign.api.outcomes import Use
 from countersign.api.protected_kinds import (
     NAMESPACES,
@@ -42,6 +43,11 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError, UnableError
 from countersign.kube.times import render_time
+from countersign.operator.change_request.labels import (
+    LabelHistory,
+    describe_label_changes,
+    select_labels,
+)
 from countersign.operator.change_request.usage import (
     Surroundings,
     Usage,
@@ -77,6 +83,7 @@ _RUNNERS: Final = {
 # The API server checks neither a volume's claim nor the Secrets of a pod.
 _NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}")
 _MOST_SECRETS: Final = 8
+_MAX_OBJECT_NAMES: Final = 5
 _MOST_NAMED: Final = 10  # claims, and the same number of load balancers
 _SECONDS: Final = 10.0
 
@@ -87,9 +94,10 @@ _Loss = tuple[float, Loss, str]
 class ApiImpact:
     """Each method that reads the cluster raises CountersignError, except `review`."""
 
-    def __init__(self, api: Api, live: LiveLook) -> None:
+    def __init__(self, api: Api, live: LiveLook, label_history: LabelHistory | None = None) -> None:
         self._api = api
         self._live = live
+        self._label_history = label_history
 
     async def count(self, target: Target) -> Mapping[str, int]:
         """The number of objects that go with a target and can be rebuilt, by kind.
@@ -157,25 +165,85 @@ class ApiImpact:
         found["protectedFromPeople"] = any(
             each.protect_from is not ProtectFrom.AGENTS for each in holding
         )
+        live = await self._read_object(target)
+        if live is not None and target.uid and uid_of(live) != target.uid:
+            live = None
+        found |= await self._read_labels(target, live)
+        if live is None or not (request.operation == "DELETE" or request.is_stop):
+            return found
+        found |= _made(target, live)
         try:
-            live = (
-                await self._live.target(target, timeout=_SECONDS)
-                if request.operation == "DELETE" or request.is_stop
-                else None
-            )
-            if live is None or uid_of(live) != target.uid:
-                return found
-            found |= _made(target, live)
             around = await self._surroundings(_place(target, live))
             usage = await self._usage(target, live, around)
+            if target.kind == NAMESPACES:
+                used = {name for each in around.runners for name in each.secrets}
+                found["secrets"] = sorted(filter(_NAME.fullmatch, used))[:_MOST_SECRETS]
+                found["objectNames"] = await self._read_object_names(target.name)
         except CountersignError as error:
             _log.warning("reading whether %s is in use failed: %s", target.name, error)
             return found
-        if target.kind == NAMESPACES:
-            found["secrets"] = sorted(
-                {name for each in around.runners for name in each.secrets if _NAME.fullmatch(name)}
-            )[:_MOST_SECRETS]
         return {**found, "use": usage.use.value, "inUse": usage.words}
+
+    async def _read_object(self, target: Target) -> JsonObject | None:
+        """For access to an object, such as `pods/exec`, the object. None if it cannot be read."""
+        whole = replace(target, resource=target.resource.partition("/")[0])
+        if target.is_access and whole.resource not in _RUNNERS:  # the operator has no permission
+            return None
+        try:
+            return await self._live.target(whole, timeout=_SECONDS)
+        except CountersignError as error:
+            _log.warning("reading %s failed: %s", target.name, error)
+            return None
+
+    async def _read_labels(self, target: Target, live: JsonObject | None) -> Json:
+        """The labels of the target and its namespace, and what agents have changed in them."""
+        name = _place(target, live or {})
+        namespace = (
+            await self._read_object(Target("", "v1", "namespaces", name))
+            if target.kind != NAMESPACES and _NAME.fullmatch(name)
+            else None
+        )
+        found: Json = {}
+        if live is not None:
+            found["labels"] = select_labels(live)
+            if agent := text(live, "metadata", "labels", LABEL_AGENT):
+                found["modifiedBy"] = agent
+        if namespace is not None:
+            found["namespaceLabels"] = select_labels(namespace)
+        if self._label_history is None:
+            return found
+        # The history files a PersistentVolume under no namespace.
+        homes: dict[str, list[str]] = {}
+        for home, each in ((_place(target, {}), live), (name, namespace)):
+            if each is not None:
+                homes.setdefault(home, []).append(uid_of(each))
+        try:
+            writes = [
+                write
+                for home, uids in homes.items()
+                for write in await self._label_history(home, uids)
+            ]
+        except CountersignError as error:
+            _log.warning("reading the label history of %s failed: %s", target.name, error)
+            return found
+        return {**found, "labelChanges": describe_label_changes(writes, live, namespace)}
+
+    async def _read_object_names(self, namespace: str) -> dict[str, list[str]]:
+        pages = await asyncio.gather(
+            *(
+                self._api.get(
+                    f"{root}/namespaces/{namespace}/{resource}",
+                    query={"limit": str(_MAX_OBJECT_NAMES)},
+                    accept=METADATA_ONLY,
+                )
+                for resource, root in _COUNTED.items()
+            )
+        )
+        return {
+            resource: names
+            for resource, page in zip(_COUNTED, pages, strict=True)
+            if (names := [name_of(each) for each in items(page, "items")])
+        }
 
     async def _usage(self, target: Target, live: JsonObject, around: Surroundings) -> Usage:
         match target.group, target.resource:
@@ -188,7 +256,7 @@ class ApiImpact:
                 usage = (
                     around.claims([text(live, "spec", "claimRef", "name")])
                     if is_bound
-                    else Usage(Use.UNUSED, "not bound to a claim")
+                    else Usage(Use.UNUSED, "not bound to a PersistentVolumeClaim")
                 )
             case "", "services":
                 usage = around.service(door_of(live))

@@ -47,6 +47,8 @@ class Door:
     selector: Mapping[str, str]
     hosts: Sequence[str]
     backends: frozenset[str]
+    external_name: str = ""
+    """The DNS name to which a Service of type ExternalName points. It ignores its selector."""
 
     def selects(self, runner: Runner) -> bool:
         return bool(self.selector) and self.selector.items() <= runner.labels.items()
@@ -96,11 +98,13 @@ def door_of(document: JsonObject) -> Door:
     hosts = [*items(spec, "hostnames"), *(text(each, "host") for each in items(spec, "rules"))]
     hosts += [text(each, "hostname") for each in items(spec, "listeners")]
     backends = frozenset(_named(spec, ("service",)))
+    external_name = text(spec, "externalName") if text(spec, "type") == "ExternalName" else ""
     return Door(
         name_of(document),
-        strings(spec, "selector"),
+        {} if external_name else strings(spec, "selector"),
         list(dict.fromkeys(filter(None, hosts))),
         backends,
+        external_name,
     )
 
 
@@ -132,7 +136,8 @@ class Surroundings:
             return running
         if outside := [each.name for each in self.services if not each.selector]:
             return Usage(
-                Use.UNKNOWN, f"no pod runs, but Service {listed(outside, _NAMED)} leads elsewhere"
+                Use.UNKNOWN,
+                f"no pod runs, but Service {listed(outside, _NAMED)} may route outside the namespace",
             )
         return Usage(Use.UNUSED, "nothing runs")
 
@@ -140,11 +145,15 @@ class Surroundings:
         own = [
             each for each in self.runners if (kind, name) in (each.owner, (each.kind, each.name))
         ]
-        return self._running(own) or Usage(Use.UNUSED, "stopped")
+        return self._running(own) or Usage(Use.UNUSED, "scaled to zero")
 
     def service(self, door: Door) -> Usage:
+        if door.external_name:
+            return Usage(Use.UNKNOWN, f"it points to the external name {door.external_name}")
         if not door.selector:
-            return Usage(Use.UNKNOWN, "it selects no pods, and may lead elsewhere")
+            return Usage(
+                Use.UNKNOWN, "it selects no pods, but may have endpoints that are managed by hand"
+            )
         behind = [each for each in self.runners if each.active and door.selects(each)]
         if not behind:
             return Usage(Use.UNUSED, "nothing runs behind it")
@@ -157,7 +166,8 @@ class Surroundings:
         stopped = [each for each in users if each.kind != "pod"]
         return Usage(
             Use.UNUSED,
-            "not mounted" + (f"; the stopped {_names(stopped)} needs it" if stopped else ""),
+            "not mounted"
+            + (f", but {_names(stopped)} needs it when it runs again" if stopped else ""),
         )
 
     def secret(self, name: str) -> Usage:
@@ -196,7 +206,7 @@ class Surroundings:
                 for host in each.hosts
             }
         )
-        return [f"at {listed(hosts, 1)}"] if hosts else []
+        return [f"serves {listed(hosts, 1)}"] if hosts else []
 
 
 def of_a_route(document: JsonObject) -> Usage:
@@ -221,7 +231,7 @@ def _state(active: Sequence[Runner]) -> str:
     if not pods:
         return f"no pod runs now, but {_names(active)} can start some"
     ready = sum(each.ready for each in pods)
-    return f"{'running, ' if ready else ''}{ready} of {len(pods)} pods ready"
+    return f"{ready} of {len(pods)} pods ready"
 
 
 def _names(runners: Sequence[Runner]) -> str:

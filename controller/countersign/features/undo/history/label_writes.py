@@ -1,0 +1,66 @@
+"""Reads from the history which labels agents have changed, so that reviewers can be warned."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api.history import store_of
+from countersign.features.undo.history.entry import (
+    BODY,
+    LABEL_NAMESPACE,
+    UPDATE,
+    Entry,
+    parse_entry,
+    unpack,
+)
+from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
+from countersign.kube.document import JsonObject, items, text
+from countersign.operator.change_request.labels import LabelWrite
+
+MAX_BODIES: Final = 50
+"""For one change request. Further updates are reported as unread, so a flood hides nothing."""
+
+
+class RecordedLabelWrites:
+    """Implements `LabelHistory`. `namespace`: Countersign's own."""
+
+    def __init__(self, api: Api, *, namespace: str) -> None:
+        self._api = api
+        self._path = f"/api/v1/namespaces/{store_of(namespace)}/configmaps"
+
+    async def __call__(self, namespace: str, uids: Sequence[str]) -> Sequence[LabelWrite]:
+        query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
+        found = await self._api.get(self._path, query=query, accept=METADATA_ONLY)
+        entries = sorted(
+            (
+                entry
+                for entry in map(parse_entry, items(found, "items"))
+                if entry and entry.agents and entry.operation == UPDATE and entry.uid in uids
+            ),
+            key=lambda entry: entry.at,
+        )
+        writes = [_report_unread(entry) for entry in entries[:-MAX_BODIES]]
+        for entry in entries[-MAX_BODIES:]:
+            body = await self._read_body(entry)
+            if body is None:
+                writes.append(_report_unread(entry))
+                continue
+            writes += [
+                LabelWrite(entry.uid, entry.by, entry.at, field["path"][-1], field.get("old"))
+                for field in items(body, "fields")
+                if field["path"][:-1] == ["metadata", "labels"]
+            ]
+        return writes
+
+    async def _read_body(self, entry: Entry) -> JsonObject | None:
+        """None if it is gone, or in a Secret, which the operator may not read."""
+        if entry.sealed or entry.lost:
+            return None
+        try:
+            stored = await self._api.get(f"{self._path}/{entry.name}")
+        except NotFoundError:
+            return None
+        return unpack(text(stored, "binaryData", BODY))
+
+
+def _report_unread(entry: Entry) -> LabelWrite:
+    return LabelWrite(entry.uid, entry.by, entry.at)

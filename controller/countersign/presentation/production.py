@@ -1,0 +1,58 @@
+"""Recognises names and labels that look like production.
+
+Agents can change labels. So a match only ever adds caution, and no label, such as `env=preview`,
+cancels another match.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from countersign.api.names import GROUP
+from countersign.presentation.request_view import RequestView
+
+_PRODUCTION: Final = re.compile(
+    r"(?<![a-z])(?<!\bnon[-_.])(?<!\bpre[-_.])(prod|production|prd)(?![a-z])", re.IGNORECASE
+)
+_CAMEL_CASE: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+
+
+def looks_like_production(text: str) -> bool:
+    """True for `prod-eu`, `shopProd` and `PRODUCTION`; false for `products` and `non-prod`."""
+    return _PRODUCTION.search(_CAMEL_CASE.sub("-", text).replace("_", "-")) is not None
+
+
+def is_production_label(key: str, value: str) -> bool:
+    return looks_like_production(key) or looks_like_production(value)
+
+
+def select_user_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """The labels without those that Countersign and the API server set."""
+    return {
+        key: value
+        for key, value in labels.items()
+        if key != _NAME_LABEL and not key.startswith(f"{GROUP}/")
+    }
+
+
+def find_production_signs(request: RequestView) -> list[tuple[str, str]]:
+    """Why the target looks like production: each source, and the label if it is one."""
+    if request.target.is_countersign_resource:
+        return []
+    return list(_list_signs(request))
+
+
+def _list_signs(request: RequestView) -> Iterator[tuple[str, str]]:
+    review, target = request.review, request.target
+    for prefix, labels in (("label", review.labels), ("namespace label", review.namespace_labels)):
+        for key, value in (labels or {}).items():
+            if is_production_label(key, value):
+                yield prefix, f"{key}={value}"
+    for change in review.label_changes:
+        if change.old is not None and is_production_label(change.key, change.old):
+            yield f"former {'namespace ' * change.on_namespace}label", f"{change.key}={change.old}"
+    if looks_like_production(target.name):
+        yield "its name", ""
+    if looks_like_production(target.namespace):
+        yield "the name of its namespace", ""

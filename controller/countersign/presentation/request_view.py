@@ -1,0 +1,314 @@
+"""A typed, read-only view of a ChangeRequest, for the plugin, the web UI and notifications.
+
+It uses named tuples, because importing the pydantic schemas takes longer than most commands run.
+It validates nothing, so it also reads objects of older and newer versions: an absent field is
+empty. What a reviewer signs is built from the validated schema instead (approvals.py).
+"""
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Final, NamedTuple
+
+from countersign.api.names import (
+    ANNOTATION_MEANWHILE,
+    ANNOTATION_REASON,
+    ANNOTATION_WITHDRAWN,
+    GROUP,
+)
+from countersign.api.outcomes import Outcome, Use
+from countersign.api.retention import Retention
+from countersign.api.status import read_cause, read_losses, read_retention
+from countersign.api.status_types import Cause, LossList
+from countersign.api.suspension import REQUEST_CONDITION
+from countersign.kube.document import JsonObject, canonical, items, mapping, strings, text
+from countersign.kube.times import parse_time
+
+WITHDRAWN: Final = "Withdrawn"
+"""The displayed state of a withdrawn request. Its `status.outcome` is Expired."""
+
+_USES: Final = {use.value: use for use in Use}
+_LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
+
+
+class TargetView(NamedTuple):
+    group: str
+    resource: str
+    subresource: str
+    """What the requester wants to do with the object, such as `exec`; "" for an ordinary write."""
+    namespace: str
+    name: str
+
+    @property
+    def kind(self) -> str:
+        """As kubectl takes it, such as `statefulsets.apps`."""
+        return f"{self.resource}.{self.group}".rstrip(".")
+
+    @property
+    def is_namespace(self) -> bool:
+        return self.kind == "namespaces"
+
+    @property
+    def is_countersign_resource(self) -> bool:
+        return self.group == GROUP
+
+    @property
+    def full_name(self) -> str:
+        return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
+
+class RequesterView(NamedTuple):
+    username: str
+    key: str
+    agents: tuple[str, ...]
+    sponsors: tuple[str, ...]
+
+    @property
+    def short_name(self) -> str:
+        """The agents, or the username of a requester who is no agent."""
+        return ", ".join(self.agents) or self.username
+
+
+class ApprovalView(NamedTuple):
+    """An Approval that counts, as the request's status lists it."""
+
+    reviewer: str
+    at: datetime | None
+
+
+class LabelChangeView(NamedTuple):
+    """An agent's change of a label. Without `key`, the changed fields could not be read."""
+
+    agent: str
+    at: datetime | None
+    on_namespace: bool
+    key: str
+    old: str | None
+    new: str | None
+
+
+class ContentsView(NamedTuple):
+    """The objects of one resource in a namespace, and the names of a few."""
+
+    resource: str
+    total: int
+    names: tuple[str, ...]
+
+
+class ReviewView(NamedTuple):
+    """What the operator has read about the target."""
+
+    at: datetime | None
+    is_protected_from_people: bool
+    use: Use
+    usage: str
+    created_at: datetime | None
+    created_by: str
+    modified_by: str
+    secrets: tuple[str, ...]
+    labels: Mapping[str, str] | None
+    """None if they were not read."""
+    namespace_labels: Mapping[str, str] | None
+    label_changes: tuple[LabelChangeView, ...]
+
+
+class RequestView(NamedTuple):
+    name: str
+    resource_version: str
+    created_at: datetime | None
+    reason: str
+    """The requester's own words."""
+    also_tried: tuple[str, ...]
+    withdrawn_by: str
+
+    cluster: str
+    operation: str
+    target: TargetView
+    act: str
+    """Equal for all rounds of the same change by the same requester."""
+    change_lines: tuple[str, ...]
+    volumes: int
+    load_balancers: int
+    requester: RequesterView
+    environments: tuple[str, ...]
+    round: int
+    expires_at: datetime
+    statement: str
+
+    outcome: str
+    message: str
+    cause: Cause | None
+    settled_at: datetime | None
+    approved: int
+    required: int
+    """The quorum now, which may differ from the one at the request's creation."""
+    approvals: tuple[ApprovalView, ...]
+    eligible_reviewers: tuple[str, ...] | None
+    """None until the operator has written the status."""
+    confirmer: str
+    suspension: str
+    is_counted: bool
+    """Whether the operator has counted what the deletion destroys."""
+    contents: tuple[ContentsView, ...]
+    losses: LossList
+    retention: Retention
+    review: ReviewView
+
+    @property
+    def state(self) -> str:
+        """The outcome as it is displayed."""
+        return WITHDRAWN if self.outcome == Outcome.EXPIRED and self.withdrawn_by else self.outcome
+
+    @property
+    def is_pending(self) -> bool:
+        return self.outcome == Outcome.PENDING
+
+    @property
+    def is_deletion(self) -> bool:
+        """The deletion of a Countersign resource is displayed as a change, by its lines."""
+        return self.operation == "DELETE" and not self.target.is_countersign_resource
+
+    @property
+    def is_scale_to_zero(self) -> bool:
+        return (
+            self.operation == "UPDATE"
+            and self.target.group == "apps"
+            and not self.target.subresource
+        )
+
+    @property
+    def is_access(self) -> bool:
+        """The first line of such a change says what the agent could do."""
+        return bool(self.target.subresource)
+
+    @property
+    def approvers(self) -> list[str]:
+        return [approval.reviewer for approval in self.approvals]
+
+    @property
+    def remaining_reviewers(self) -> list[str]:
+        approvers = self.approvers
+        return [name for name in self.eligible_reviewers or () if name not in approvers]
+
+    def is_eligible(self, reviewer: str) -> bool:
+        """The status lists 1,023 names in alphabetical order, then "and 7 more", which may include
+        any later name.
+        """
+        names = self.eligible_reviewers or ()
+        return reviewer in names or (len(names) > 1 and " " in names[-1] and reviewer > names[-2])
+
+    def awaits_approval_by(self, reviewer: str) -> bool:
+        return self.is_eligible(reviewer) and reviewer not in self.approvers
+
+    def awaits_confirmation_by(self, reviewer: str) -> bool:
+        """Whether this Reviewer is the requester, and can confirm the change with a hardware key."""
+        return bool(reviewer) and self.confirmer == reviewer
+
+
+def read_request(document: JsonObject) -> RequestView:
+    spec, status = mapping(document, "spec"), mapping(document, "status")
+    annotations = strings(document, "metadata", "annotations")
+    conditions = {text(each, "type"): each for each in items(status, "conditions")}
+    outcome = text(status, "outcome") or Outcome.PENDING.value
+    approvals = tuple(
+        ApprovalView(text(each, "reviewer"), _read_time(each, "at"))
+        for each in items(status, "approvals")
+    )
+    settled = None if outcome == Outcome.PENDING else conditions.get("Settled")
+    return RequestView(
+        name=text(document, "metadata", "name"),
+        resource_version=text(document, "metadata", "resourceVersion"),
+        created_at=_read_time(document, "metadata", "creationTimestamp"),
+        reason=annotations.get(ANNOTATION_REASON, ""),
+        also_tried=tuple(annotations.get(ANNOTATION_MEANWHILE, "").splitlines()),
+        withdrawn_by=annotations.get(ANNOTATION_WITHDRAWN, ""),
+        cluster=text(spec, "cluster", "name"),
+        operation=text(spec, "operation"),
+        target=_read_target(mapping(spec, "target")),
+        act=identify_act(document),
+        change_lines=tuple(items(spec, "change", "lines")),
+        volumes=mapping(spec, "losses").get("volumes", 0),
+        load_balancers=mapping(spec, "losses").get("loadBalancers", 0),
+        requester=_read_requester(mapping(spec, "requester")),
+        environments=tuple(items(spec, "environments")),
+        round=spec.get("round", 1),
+        expires_at=_read_time(spec, "expiresAt") or _LONG_AGO,
+        statement=text(spec, "statement"),
+        outcome=outcome,
+        message=text(status, "message"),
+        cause=read_cause(status),
+        settled_at=_read_time(settled, "lastTransitionTime"),
+        approved=mapping(status, "quorum").get("approved", len(approvals)),
+        required=mapping(status, "quorum").get("required", spec.get("required", 1)),
+        approvals=approvals,
+        eligible_reviewers=(
+            tuple(items(status, "eligibleReviewers")) if "eligibleReviewers" in status else None
+        ),
+        confirmer=text(status, "confirmer"),
+        suspension=text(conditions.get(REQUEST_CONDITION), "message"),
+        is_counted="losses" in status,
+        contents=tuple(
+            ContentsView(resource, total, tuple(items(status, "review", "objectNames", resource)))
+            for resource, total in mapping(status, "impact").items()
+        ),
+        losses=read_losses(status),
+        retention=read_retention(status),
+        review=_read_review(mapping(status, "review")),
+    )
+
+
+def identify_act(document: JsonObject) -> str:
+    """`signatures.statement.Act` has the same fields, but is slow to import."""
+    spec = mapping(document, "spec")
+    change, target = mapping(spec, "change"), {**mapping(spec, "target"), "version": ""}
+    key = text(spec, "requester", "key")
+    return canonical([spec.get("operation"), target, change.get("old"), change.get("new"), key])
+
+
+def _read_target(target: JsonObject) -> TargetView:
+    resource, _, subresource = text(target, "resource").partition("/")
+    name = " ".join(text(target, "name").split())  # some kinds allow any characters
+    return TargetView(text(target, "group"), resource, subresource, text(target, "namespace"), name)
+
+
+def _read_requester(requester: JsonObject) -> RequesterView:
+    return RequesterView(
+        text(requester, "username"),
+        text(requester, "key"),
+        tuple(items(requester, "agents")),
+        tuple(items(requester, "sponsors")),
+    )
+
+
+def _read_review(review: JsonObject) -> ReviewView:
+    return ReviewView(
+        at=_read_time(review, "at"),
+        is_protected_from_people=review.get("protectedFromPeople") is True,
+        use=_USES.get(text(review, "use"), Use.UNKNOWN),
+        usage=text(review, "inUse"),
+        created_at=_read_time(review, "madeAt"),
+        created_by=text(review, "madeBy"),
+        modified_by=text(review, "modifiedBy"),
+        secrets=tuple(items(review, "secrets")),
+        labels=strings(review, "labels") if "labels" in review else None,
+        namespace_labels=(
+            strings(review, "namespaceLabels") if "namespaceLabels" in review else None
+        ),
+        label_changes=tuple(
+            LabelChangeView(
+                agent=text(each, "agent"),
+                at=_read_time(each, "at"),
+                on_namespace=each.get("onNamespace") is True,
+                key=text(each, "key"),
+                old=each.get("old"),
+                new=each.get("new"),
+            )
+            for each in items(review, "labelChanges")
+        ),
+    )
+
+
+def _read_time(tree: JsonObject | None, *path: str) -> datetime | None:
+    try:
+        return parse_time(text(tree, *path))
+    except ValueError:
+        return None
