@@ -27,6 +27,7 @@ from countersign.operator import handlers
 from countersign.operator.break_glass import GlassWatch, glass_condition
 from countersign.operator.certificate import Rollover
 from countersign.operator.change_request.impact import ApiImpact
+from countersign.operator.change_request.labels import LabelHistory
 from countersign.operator.change_request.reconciler import Cleanup, Lifecycle
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.context import OperatorContext
@@ -112,6 +113,7 @@ def build_operator(
     guards = _guards(context, writer, strengths, owners)
     extensions = tuple(extend(context, guards) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
+    label_history = next((each.label_history for each in extensions if each.label_history), None)
     authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
 
     def notify(topic: str, news: News) -> None:
@@ -133,7 +135,7 @@ def build_operator(
     telling = (
         bulletin,
         *(reconciler for each in extensions for reconciler in each.before_requests),
-        _change_requests(context, retainer),
+        _change_requests(context, retainer, label_history),
         *(reconciler for each in extensions for reconciler in each.after_requests),
         Drift(context.api, context.notices, context.metrics),
         GlassWatch(
@@ -175,14 +177,16 @@ def build_operator(
     )
 
 
-def _change_requests(context: OperatorContext, kept: DataRetainer) -> Lifecycle:
+def _change_requests(
+    context: OperatorContext, kept: DataRetainer, label_history: LabelHistory | None
+) -> Lifecycle:
     settings = context.settings
     lifecycle = Lifecycle(
         context.api,
         context.clock,
         context.live,
         statuses=context.statuses,
-        impact=ApiImpact(context.api, context.live),
+        impact=ApiImpact(context.api, context.live, label_history),
         kept=kept,
         notices=context.notices,
         cleanup=Cleanup(cool_off=settings.cool_off, keep_ended=settings.keep_ended),

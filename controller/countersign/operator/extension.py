@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from countersign.operator.change_request.labels import LabelHistory
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.manager import Reconciler
 from countersign.operator.protection.reconciler import AuthorizerFiles
@@ -23,6 +24,7 @@ class OperatorExtension:
     task: Callable[[], Coroutine[Any, Any, None]] | None = None
     """Runs while this replica is the leader."""
     retainer: DataRetainer | None = None
+    label_history: LabelHistory | None = None
     authorizer_files: AuthorizerFiles | None = None
     notify: Callable[[str, News], object] | None = None
     """Sends a notification about a topic to all recipients."""

@@ -1,6 +1,7 @@
 """Adds the reconcilers of the history and of retained volumes to the operator."""
 
 from countersign.features.undo.history.health import StoreHealth
+from countersign.features.undo.history.label_writes import RecordedLabelWrites
 from countersign.features.undo.history.pruner import Room
 from countersign.features.undo.history.webhook_reconciler import Shown
 from countersign.features.undo.volumes.inventory import LossReporter
@@ -57,5 +58,8 @@ def extend_operator(context: OperatorContext, policies: CompiledGuards) -> Opera
         context.api, context.clock, context.live, context.statuses, objects, history
     )
     return OperatorExtension(
-        before_requests=(health,), after_requests=(shown, kept, losses, room), retainer=kept
+        before_requests=(health,),
+        after_requests=(shown, kept, losses, room),
+        retainer=kept,
+        label_history=RecordedLabelWrites(context.api, namespace=settings.namespace),
     )
