@@ -41,7 +41,7 @@ def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
     assert ran.code == 0, ran.text
     assert f"Delete namespace {namespace} on {cluster.name}" in ran.text
     assert re.search(
-        r"(?s)In use +no, nothing runs.*Lost for good +load balancer.*Can be brought back +until",
+        r"(?s)Usage +Idle: nothing runs.*Permanently lost: load balancer.*Restorable until",
         ran.text,
     ), ran.text
     assert "bob approved. The requester can now run the same command again, until" in ran.text
@@ -49,7 +49,9 @@ def test_one_command_and_one_typed_name(cluster, at, namespace, request_):
 
 
 def test_what_waits_and_for_whom(at, request_):
-    mine, _, others = at("bob").run("kubectl countersign").text.partition("Waiting for others:")
+    mine, _, others = (
+        at("bob").run("kubectl countersign").text.partition("Waiting for other reviewers:")
+    )
     assert mine.startswith("Waiting for you, bob:")
     assert request_ in mine
     assert request_ not in others

@@ -1,120 +1,157 @@
-"""What reviewers read about one change, and about several."""
+"""What reviewers read about one change request, and about a batch."""
 
 import pytest
 
-from countersign.api.types import Change, Requester, Target
+from countersign.api.types import Change, Losses, Target
 from countersign.api.v1alpha1.change_request import render_change_request
 from countersign.features.notifications.messages import news_of
-from countersign.presentation.change_requests import in_short, message_of
-from countersign.presentation.facts import deciding, details, lost_with_each, rows_of, title_of
-from countersign.presentation.severity import gravest_first, needs_name
-from tests.support.objects import NOW, change_request
+from countersign.presentation.batches import describe_batch
+from countersign.presentation.change_requests import in_short
+from countersign.presentation.contents import list_resource_rows
+from countersign.presentation.details import describe_status, format_status_message, list_details
+from countersign.presentation.facts import list_key_facts
+from countersign.presentation.request_view import read_request
+from countersign.presentation.severity import requires_typed_name, sort_by_severity
+from countersign.presentation.text import Alert
+from countersign.presentation.timeline import build_timeline
+from countersign.presentation.titles import format_title_with_cluster
+from tests.support.objects import KIRO, NOW, change_request
 from tests.support.signing_desk import looked_at
 
-
-def asked(username, name):
-    """By one of the agents that an identity names by a glob: they have one key."""
-    request = change_request(
-        requester=Requester(username, '["kiro/User:kiro-*"]', ("kiro",), ("alice",)),
-        target=Target("", "v1", "namespaces", name, uid=name),
-    )
-    return render_change_request(request)
-
-
-def deletion(status, group="", resource="namespaces"):
-    return {
-        **render_change_request(change_request(target=Target(group, "v1", resource, "a", uid="a"))),
-        "status": status,
-    }
-
-
-def read(request):
-    return {fact.heading: " ".join(fact.lines) for fact in deciding(request, NOW) if fact.lines}
-
-
 WEEK = "Kept for 7d after the deletion: "
+RESTORABLE = "Restorable until 29 November, then lost."
 NAMESPACE = ("", "namespaces")
-UNCOPIED = "any Secrets (not counted); any accounts, policies, Jobs and custom resources"
+CLAIM = ("", "persistentvolumeclaims")
+SECRETS = "Secrets: cannot be listed."
+UNCOPIED = "all Secrets; any ServiceAccounts, policies, Jobs and custom resources."
+EVERYTHING = "every object in the namespace."
+
+
+def make_deletion(status, group="", resource="namespaces", **fields):
+    request = change_request(target=Target(group, "v1", resource, "a", uid="a"), **fields)
+    return read_request({**render_change_request(request), "status": status})
+
+
+def read_facts(request):
+    return {fact.title: fact.text for fact in list_key_facts(request, NOW)}
 
 
 @pytest.mark.parametrize(
-    ("kind", "kept", "lost", "back"),
+    ("kind", "kept", "expected", "is_irreversible"),
     [
-        (NAMESPACE, f"{WEEK}3 volumes, 1.5 GiB.", UNCOPIED, "3 volumes, 1.5 GiB"),
+        (
+            NAMESPACE,
+            f"{WEEK}1 volume, 500 GiB; every object in it, with Secrets (not counted).",
+            f"500 GiB on 1 volume. {RESTORABLE} 2 Pods. Also restorable. {SECRETS}",
+            False,
+        ),
+        (
+            NAMESPACE,
+            f"{WEEK}3 volumes, 1.5 GiB.",
+            f"1.5 GiB on 3 volumes. {RESTORABLE} Permanently lost: {UNCOPIED} 2 Pods. {SECRETS}",
+            True,
+        ),
         (
             NAMESPACE,
             f"{WEEK}a copy. Lost for good: load balancer a/web.",
-            f"load balancer a/web; {UNCOPIED}",
-            "a copy",
+            f"Permanently lost: load balancer a/web; {UNCOPIED} 2 Pods. {RESTORABLE} {SECRETS}",
+            True,
         ),
         (
             NAMESPACE,
-            f"{WEEK}every object in it, with Secrets.",
-            "nothing, if it is brought back in time",
-            "every object in it, with Secrets",
-        ),
-        (
-            NAMESPACE,
-            f"{WEEK}1 volume. Lost for good: every object in it.",
-            "every object in it",
-            "1 volume",
+            f"{WEEK}1 volume, 1 GiB. Lost for good: every object in it.",
+            f"1 GiB on 1 volume. {RESTORABLE} Permanently lost: {EVERYTHING} 2 Pods. {SECRETS}",
+            True,
         ),
         (
             NAMESPACE,
             "Lost for good: 1 volume, 50 GiB.",
-            "1 volume, 50 GiB; every object in it",
-            None,
+            f"50 GiB on 1 volume. Permanently lost. Permanently lost: {EVERYTHING} 2 Pods. {SECRETS}",
+            True,
         ),
-        (NAMESPACE, "", "2 volumes, 1 load balancer; every object in it", None),
+        *(
+            (
+                NAMESPACE,
+                unknown,
+                f"2 volumes. Permanently lost. Permanently lost: 1 load balancer; {EVERYTHING} 2 Pods. {SECRETS}",
+                True,
+            )
+            for unknown in ("", "Words of a later version.")
+        ),
         (
             NAMESPACE,
-            "Words of a later version.",
-            "2 volumes, 1 load balancer; every object in it",
-            None,
+            "Brought back at 2026-11-22T12:00:00Z.",
+            "Restored at 2026-11-22T12:00:00Z.",
+            False,
         ),
-        (NAMESPACE, "Brought back at 2026-11-22T12:00:00Z.", None, None),
         (
-            ("", "persistentvolumeclaims"),
-            "Kept until 2026-11-29: 1 volume.",
-            "nothing, if it is brought back in time",
-            "1 volume",
+            CLAIM,
+            "Kept until 2026-11-29: 1 volume, 1 GiB.",
+            f"1 GiB on 1 volume. {RESTORABLE}",
+            False,
         ),
         (
             ("", "nodes"),
             f"{WEEK}a copy of it.",
-            "not known: what its controller deletes with it",
-            "a copy of it",
+            f"Permanently lost: whatever its controller deletes with it. 1 Node. {RESTORABLE}",
+            True,
         ),
         (
-            ("argoproj.io", "applications"),
+            ("example.com", "widgets"),
             f"{WEEK}a copy of it.",
-            "not known: what its controller deletes with it",
-            "a copy of it",
+            f"Permanently lost: whatever its controller deletes with it. 1 object. {RESTORABLE}",
+            True,
         ),
     ],
 )
-def test_only_what_the_operator_promises_comes_back(kind, kept, lost, back):
-    shown = read(deletion({"losses": [], "kept": kept}, *kind))
-    assert (shown.get("Lost for good"), shown.get("Can be brought back until 29 November")) == (
-        lost,
-        back,
+def test_only_what_the_operator_promises_is_called_restorable(
+    kind, kept, expected, is_irreversible
+):
+    request = make_deletion({**looked_at(), "impact": {"pods": 2}, "kept": kept}, *kind)
+    assert read_facts(request)["Deletes"] == expected
+    assert requires_typed_name(request, NOW) is is_irreversible
+
+
+def test_a_volume_that_the_operator_does_not_retain_is_lost():
+    request = make_deletion({**looked_at(), "losses": ["claim a/data, 2Ti"]}, losses=Losses(1, 0))
+    assert read_facts(request)["Deletes"].startswith("2 TiB on 1 volume. Permanently lost.")
+    assert requires_typed_name(request, NOW)
+
+
+def test_a_deletion_that_was_not_counted_promises_nothing():
+    assert read_facts(make_deletion({}))["Deletes"] == (
+        "2 volumes. Not checked yet: assume that it cannot be restored. Permanently lost: 1 load balancer."
     )
 
 
-def test_the_only_copy_of_a_key_is_named():
-    status = {**looked_at(secrets=["root-ca-key"]), "kept": f"{WEEK}a copy of what runs there."}
-    assert read(deletion(status))["Lost for good"].startswith(
-        "all its Secrets, among them root-ca-key;"
+@pytest.mark.parametrize(("creator", "is_flagged"), [("dave", True), (KIRO, False)])
+def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_created_it(
+    creator, is_flagged
+):
+    status = looked_at(madeBy=creator, objectNames={"configmaps": ["kube-root-ca.crt"]})
+    request = make_deletion({**status, "impact": {"configmaps": 1}}, losses=Losses(0, 0))
+    deletes = read_facts(request)["Deletes"]
+    assert ("may hold the only copy of a key" in deletes) is is_flagged
+    assert SECRETS in deletes
+    assert "ConfigMap" not in deletes
+    assert [row.kind for row in list_resource_rows(request)] == ["Secret"]
+
+
+def test_secrets_that_workloads_use_are_named():
+    request = make_deletion(looked_at(secrets=["root-ca-key"]))
+    assert list_resource_rows(request)[-1] == (
+        "Secret",
+        "workloads use root-ca-key",
+        "cannot be listed",
     )
 
 
 @pytest.mark.parametrize(
     ("span", "when"), [("2h", "for 2h after the deletion"), ("365d", "until 22 November 2027")]
 )
-def test_a_day_is_named_only_so_that_it_cannot_mislead(span, when):
-    assert f"Can be brought back {when}" in read(
-        deletion({"losses": [], "kept": f"Kept for {span} after the deletion: a copy."})
-    )
+def test_a_date_is_named_only_so_that_it_cannot_mislead(span, when):
+    request = make_deletion({"losses": [], "kept": f"Kept for {span} after the deletion: a copy."})
+    assert f"Restorable {when}, then lost." in read_facts(request)["Deletes"]
 
 
 @pytest.mark.parametrize(
@@ -127,91 +164,122 @@ def test_a_day_is_named_only_so_that_it_cannot_mislead(span, when):
     ],
 )
 def test_undo_is_offered_only_while_it_works(outcome, kept, offered):
-    assert ("Undo" in read(deletion({"outcome": outcome, "losses": [], "kept": kept}))) == offered
+    facts = read_facts(make_deletion({"outcome": outcome, "losses": [], "kept": kept}))
+    assert ("Undo" in facts) == offered
 
 
-def test_the_gravest_comes_first_and_only_the_harmless_takes_no_name():
-    uses = map(looked_at, ("Mounted", "Serving", "Running"))
-    requests = list(
-        map(
-            deletion,
-            [
-                looked_at(protectedFromPeople=True),
-                *uses,
-                {},
-                looked_at(lost="Kafka topic a"),
-                looked_at(),
-            ],
-        )
-    )
-    assert gravest_first(reversed(requests), NOW) == requests
-    assert [needs_name(each, NOW) for each in requests] == [True] * 6 + [False]
+def test_the_most_severe_comes_first_and_only_the_harmless_needs_no_name():
+    statuses = [
+        looked_at(protectedFromPeople=True),
+        looked_at(labels={"env": "prod"}),
+        *map(looked_at, ("Mounted", "Serving", "Running")),
+        {},
+        looked_at(lost="Kafka topic a"),
+        looked_at(),
+    ]
+    requests = list(map(make_deletion, statuses))
+    assert sort_by_severity(reversed(requests), NOW) == requests
+    assert [requires_typed_name(each, NOW) for each in requests] == [True] * 7 + [False]
 
 
-def test_what_all_lose_is_said_once_and_the_odd_loss_in_its_line():
-    requests = [deletion(looked_at(lost=lost)) for lost in ("Secrets", "Kafka topic a; Secrets")]
-    assert lost_with_each(requests, NOW).sentence == "Lost for good with each: Secrets"
-    assert [row.warnings for row in rows_of(requests, NOW)] == [
-        [],
-        ["Lost for good: Kafka topic a"],
+def test_red_marks_a_few_words_and_nothing_in_a_harmless_request():
+    def list_alerts(status):
+        facts = list_key_facts(make_deletion(status), NOW)
+        return [
+            part
+            for fact in facts
+            for line in fact.lines
+            for part in line
+            if isinstance(part, Alert)
+        ]
+
+    assert list_alerts(looked_at()) == []
+    severe = looked_at("Serving", lost="load balancer a/web", labels={"env": "prod"})
+    assert list_alerts(severe) == ["Looks like production:", "In use", "Permanently lost:"]
+
+
+def test_a_batch_states_a_shared_loss_once_and_the_odd_loss_in_its_row():
+    requests = [
+        make_deletion(looked_at(lost=lost)) for lost in ("Secrets", "Kafka topic a; Secrets")
+    ]
+    batch = describe_batch(requests, NOW)
+    assert batch.shared[0].text.startswith("Permanently lost with each: Secrets.")
+    assert ["".join(row.lines[0]).partition("Permanently lost:")[2] for row in batch.rows] == [
+        "",
+        " Kafka topic a.",
     ]
 
 
 @pytest.mark.parametrize(
     ("group", "resource", "words"),
     [
-        ("", "pods/exec", "Enter pod"),
+        ("", "pods/exec", "Exec into Pod"),
         ("", "serviceaccounts/token", "Get a token of ServiceAccount"),
         ("apps", "deployments/run", "Run Deployment"),
         ("batch", "jobs/run", "Run Job"),
     ],
 )
-def test_the_use_of_an_account_is_said_in_words(group, resource, words):
+def test_access_is_named_in_the_title_and_warned_about(group, resource, words):
     change = Change(new=f"sha256:{7:064x}", lines=("The agent could do this.", "image: a"))
     request = change_request(
         operation="CREATE", target=Target(group, "v1", resource, "a", "shop"), change=change
     )
-    document, news = (
-        render_change_request(request),
-        news_of(request, {"outcome": "Pending"}, "", NOW),
+    view = read_request(render_change_request(request))
+    news = news_of(request, {"outcome": "Pending"}, "", NOW)
+    title, facts = format_title_with_cluster(view), read_facts(view)
+    assert title == f"{words} shop/a on prod-eu-1"
+    assert (facts["Warning"], facts["Details"]) == (
+        "Grants access: The agent could do this.",
+        "image: a",
     )
-    assert title_of(document) == f"{words} shop/a on prod-eu-1"
-    assert (read(document)["Allows"], read(document)["With"]) == change.lines
-    assert news.title.lower() == f"approval needed: {title_of(document).lower()}"
+    assert news.title.lower() == f"approval needed: {title.lower()}"
     assert news.text.startswith("The agent could do this. image: a\n")
 
 
-def test_why_keeping_failed_is_not_for_reviewers():
-    said = message_of(
-        deletion(
-            {
-                "message": "bob signed. Countersign must keep the data first, and that failed: etcdserver: timeout"
-            }
-        )
+def test_reviewers_do_not_see_why_retention_failed():
+    message = (
+        "bob signed. Countersign must keep the data first, and that failed: etcdserver: timeout"
     )
-    assert ("etcd" in said, "tell your platform team" in said) == (False, True)
+    shown = format_status_message(make_deletion({"message": message}))
+    assert ("etcd" in shown, "tell your platform team" in shown) == (False, True)
 
 
 @pytest.mark.parametrize(
     ("status", "shown"),
     [
-        ({}, "Pending, 24h left"),
-        ({"outcome": "Pending"}, "Pending, 24h left"),
+        ({}, "Pending, 0 of 1 approval, expires in 24h"),
+        (
+            {"quorum": {"approved": 1, "required": 3}, "approvals": [{"reviewer": "bob"}]},
+            "Pending, 1 of 3 approvals (bob), expires in 24h",
+        ),
         ({"outcome": "Approved"}, "Approved"),
         ({"outcome": "Rejected"}, "Rejected"),
     ],
 )
-def test_time_is_left_only_while_people_can_sign(status, shown):
-    """An approved change may be made for an hour, mostly. Its message says until when."""
-    request = {**asked("kiro-1", "a"), "status": status}
-    assert [fact.lines for fact in details(request, NOW) if fact.title == "State"] == [[shown]]
+def test_the_expiry_is_shown_only_while_the_request_is_pending(status, shown):
+    assert describe_status(make_deletion(status), NOW).text == shown
 
 
-def test_many_reviewers_are_not_listed_and_nobody_takes_the_list_for_whole():
-    request = {
-        **asked("kiro-1", "a"),
-        "status": {"eligibleReviewers": [f"person-{number}" for number in range(1000)]},
-    }
-    [able] = [fact.lines for fact in details(request, NOW) if fact.title == "Can sign"]
-    assert able[0].endswith(", person-18, person-19, and more")
+@pytest.mark.parametrize(
+    ("outcome", "last"),
+    [
+        ("Pending", "Waiting for 1 more approval"),
+        ("Approved", "Waiting for the requester to retry"),
+        ("Executed", "The change was made"),
+        ("Rejected", "Rejected"),
+    ],
+)
+def test_the_timeline_ends_with_the_current_state(outcome, last):
+    approvals = [{"reviewer": "bob", "at": "2026-11-22T12:01:00Z"}]
+    request = make_deletion({"outcome": outcome, "approvals": approvals}, required=2)
+    events = [event.text for event in build_timeline(request, NOW)]
+    assert events == ["kiro requested the change", "bob approved", last]
+
+
+def test_a_long_list_of_reviewers_is_cut_and_says_so():
+    request = make_deletion({"eligibleReviewers": [f"person-{number}" for number in range(1000)]})
+    [eligible] = [
+        fact.text for fact in list_details(request, (), NOW) if fact.title == "Can approve"
+    ]
+    assert eligible.endswith(", person-18, person-19, and more")
     assert in_short(["bob", "carol"], 2) == "bob, carol"

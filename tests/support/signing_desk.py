@@ -33,6 +33,7 @@ def looked_at(
         f" Lost for good: {lost}." if lost else ""
     )
     return {
+        "impact": {"deployments": 1},
         "losses": [],
         "kept": kept,
         "review": {"at": "2026-11-22T12:00:00Z", "use": use, "inUse": words, **review},

@@ -32,7 +32,7 @@ def why_refused(answer: str) -> str:
     return (
         ours[1]
         if ours
-        else "Countersign takes no signatures at the moment. This was not signed. Tell your platform team."
+        else "Countersign cannot accept approvals or rejections at the moment, so yours was not recorded. Tell your platform team."
     )
 
 
@@ -78,11 +78,11 @@ def statement_of(request: JsonObject) -> str:
         statement = render(parse_change_request(request))
     except WireError as error:
         raise CountersignError(
-            f"This program does not know all fields of {name_of(request)}. Update it, then retry. ({error})"
+            f"This version of Countersign does not know all fields of ChangeRequest {name_of(request)}. Update it, then retry. ({error})"
         ) from None
     if statement != text(request, "spec", "statement"):
         raise CountersignError(
-            f"The statement of {name_of(request)} contradicts its other fields. Do not sign it, and tell your platform team: "
+            f"The statement of {name_of(request)} contradicts its other fields. Do not approve it, and tell your platform team: "
             "somebody forged it, or this program is older than the cluster's."
         )
     return statement

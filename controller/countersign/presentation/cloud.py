@@ -8,37 +8,20 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from countersign.api.names import LOGIN
-from countersign.api.outcomes import Outcome
-from countersign.kube.document import JsonObject, items, text
 from countersign.kube.durations import parse_duration
-from countersign.kube.times import parse_time
+from countersign.presentation.request_view import RequestView
 
 LASTS: Final = "It can change the cloud for {} after signing"
 
 
-def last_moment(request: JsonObject, now: datetime) -> list[str]:
-    """One line. None for other requests, and for those that ended without a signature."""
-    lines = (
-        items(request, "spec", "change", "lines")[1:2]
-        if text(request, "spec", "target", "resource") == LOGIN
-        else ()
-    )
+def describe_credential_expiry(request: RequestView, now: datetime) -> str:
+    """Empty for other requests, and for those that ended without an approval."""
+    target = request.target
+    lines = request.change_lines[1:2] if f"{target.resource}/{target.subresource}" == LOGIN else ()
     length = re.match(LASTS.format("((?:[0-9]{1,5}[dhms]){1,4})"), "".join(lines))
-    if not length:
-        return []
-    waits = text(request, "status", "outcome") in ("", Outcome.PENDING)
-    signed = (
-        [now]
-        if waits
-        else [
-            parse_time(at)
-            for each in items(request, "status", "approvals")
-            if (at := text(each, "at"))
-        ]
-    )
-    if not signed:
-        return []
-    end = (max(signed) + parse_duration(length[1]) + timedelta(seconds=59)).astimezone(UTC)
-    return [
-        f"{end.day} {end:%B, %H:%M} UTC at the latest{', if it is approved now' if waits else ''}"
-    ]
+    approved = [now] if request.is_pending else [each.at for each in request.approvals if each.at]
+    if not length or not approved:
+        return ""
+    end = (max(approved) + parse_duration(length[1]) + timedelta(seconds=59)).astimezone(UTC)
+    condition = ", if it is approved now" if request.is_pending else ""
+    return f"{end.day} {end:%B, %H:%M} UTC at the latest{condition}."

@@ -1,307 +1,183 @@
-"""What a reviewer needs to know before signing, in the order in which they need it.
+"""The facts that decide a review, in the order in which every interface shows them.
 
-A phone shows `deciding` without scrolling.
+1. Warnings.  2. Usage and origin.  3. What is deleted or changed.  4. Who asks, and why.
+
+A phone shows `list_key_facts` without scrolling. Warnings come before the lines of a change, since
+an agent could hide them behind many lines.
 """
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Final
 
-from countersign.api.names import ANNOTATION_MEANWHILE, ANNOTATION_REASON
 from countersign.api.outcomes import Outcome, Use
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
-from countersign.kube.times import parse_time
 from countersign.kube.words import listed
-from countersign.presentation.change_requests import (
-    LEFT_OUT,
-    ago,
-    asker_of,
-    change_of,
-    day_of,
-    deletes,
-    in_short,
-    in_words,
-    is_access,
-    is_namespace,
-    is_stop,
-    missing_of,
-    outcome_of,
-    round_of,
-    signed_of,
-    time_left,
+from countersign.presentation.change_requests import ago
+from countersign.presentation.contents import (
+    SECRETS_UNLISTED,
+    may_hold_only_secrets,
+    summarize_objects,
 )
-from countersign.presentation.cloud import last_moment
-from countersign.presentation.recoverability import BACK, LOST, Fate, fate_of
-from countersign.presentation.severity import is_protected, use_of
-from countersign.presentation.suspended_agent import suspension_notes
+from countersign.presentation.recoverability import Recoverability, assess_recoverability
+from countersign.presentation.request_view import RequestView
+from countersign.presentation.severity import get_use
+from countersign.presentation.text import Alert, Fact, Line, Muted, Strong, drop_empty, make_fact
+from countersign.presentation.warnings import list_warnings
 
-_NOTHING: Final = "nothing, if it is brought back in time"
+WARNING: Final = "Warning"
+USAGE: Final = "Usage"
+DELETES: Final = "Deletes"
+CHANGES: Final = "Changes"
+REQUESTER: Final = "Requester"
+REASON: Final = "Reason"
+UNDO: Final = "Undo"
+ALSO_TRIED: Final = "Also tried"
 
-
-class Fact(NamedTuple):
-    """A title and its lines. Without lines there is nothing to show."""
-
-    title: str
-    lines: Sequence[str]
-    grave: bool = False
-    """It must catch the eye."""
-    when: str = ""
-    """Continues the title."""
-    folds: bool = False
-    """The page shows only its beginning: a long text could push the losses off the screen."""
-
-    @property
-    def heading(self) -> str:
-        return f"{self.title} {self.when}".rstrip()
-
-    @property
-    def sentence(self) -> str:
-        return f"{self.heading}: {'; '.join(self.lines)}"
+PERMANENTLY_LOST: Final = Alert("Permanently lost:")
 
 
-class Row(NamedTuple):
-    """One of several requests. `warnings` must catch the eye, `notes` need not."""
-
-    request: JsonObject
-    what: str
-    warnings: Sequence[str]
-    notes: Sequence[str]
-
-
-def title_of(request: JsonObject) -> str:
-    return f"{change_of(request)} on {text(request, 'spec', 'cluster', 'name')}"
-
-
-def asked_by(request: JsonObject) -> str:
-    requester = mapping(request, "spec", "requester")
-    sponsors = items(requester, "sponsors")
-    return text(requester, "username") + (f", run by {' and '.join(sponsors)}" if sponsors else "")
+def list_key_facts(request: RequestView, now: datetime) -> list[Fact]:
+    return drop_empty(
+        make_fact(UNDO, *describe_undo(request, now)),
+        describe_warnings(request, now),
+        describe_usage(request, now),
+        _describe_origin(request, now),
+        describe_deletion(request, now),
+        describe_changes(request),
+        make_fact(REQUESTER, format_requester(request)),
+        describe_reason(request),
+        describe_follow_ups([request]),
+    )
 
 
-def reason_of(request: JsonObject) -> str:
-    reason = text(request, "metadata", "annotations", ANNOTATION_REASON)
-    return f'"{reason.replace(chr(34), chr(39))}" (its own words)' if reason else "none given"
+def describe_warnings(request: RequestView, now: datetime) -> Fact:
+    return Fact(WARNING, [each.line for each in list_warnings(request, now)])
 
 
-def undoing(request: JsonObject, now: datetime) -> Sequence[str]:
-    """Who may undo it, and the command.
-
-    Empty unless the deletion was made, and something of it is kept.
-    """
-    fate = fate_of(request, now)
-    if fate is None or not fate.back or outcome_of(request) != Outcome.EXECUTED:
-        return ()
-    who = "A cluster administrator, or in part somebody with the ClusterRole countersign-undo,"
-    return f"{who} can bring it back:", f"kubectl countersign undo {name_of(request)}"
+def describe_environments(request: RequestView) -> Fact:
+    """The web UI shows it as badges."""
+    names = listed(request.environments, 5)
+    if request.review.is_protected_from_people:
+        return Fact("Environment", [(f"{names}, ", Alert("also protected from people"))])
+    return make_fact("Environment", names)
 
 
-def deciding(request: JsonObject, now: datetime) -> Iterator[Fact]:
-    """What decides about one request."""
-    yield Fact("Undo", undoing(request, now))
-    yield Fact("Suspended", suspension_notes(request), grave=True, folds=True)
-    yield from about_the_target(request, now)
-    yield Fact("Asked by", [asked_by(request)], folds=True)
-    yield Fact("Reason", [reason_of(request)], folds=True)
-    yield Fact("With", items(request, "spec", "change", "lines")[1:] if is_access(request) else [])
-    yield from about_the_fate(request, now)
-    yield _meanwhile([request])
+def label_usage(request: RequestView) -> str:
+    """A word or two; "" if usage does not apply to this request."""
+    return {None: "", Use.UNUSED: "Idle", Use.UNKNOWN: Alert("Usage unknown")}.get(
+        get_use(request), Alert("In use")
+    )
 
 
-def _meanwhile(requests: Sequence[JsonObject]) -> Fact:
-    """What the agent was refused because these wait. It needs no signature of its own."""
-    tried = [
-        line
-        for each in requests
-        if outcome_of(each) == Outcome.PENDING
-        for line in text(each, "metadata", "annotations", ANNOTATION_MEANWHILE).splitlines()
-    ]
+def describe_usage(request: RequestView, now: datetime) -> Fact:
+    label, review = label_usage(request), request.review
+    if not label:
+        return Fact(USAGE, [])
+    checked = (Muted(f" Checked {ago(review.at, now)}."),) if review.usage and review.at else ()
+    return Fact(USAGE, [(label, f": {review.usage}." if review.usage else ".", *checked)])
+
+
+def _describe_origin(request: RequestView, now: datetime) -> Fact:
+    review = request.review
+    creator = f" by {review.created_by}" if review.created_by else ""
+    return make_fact(
+        "Created", f"{ago(review.created_at, now)}{creator}" if review.created_at else ""
+    )
+
+
+def describe_deletion(request: RequestView, now: datetime) -> Fact:
+    found = assess_recoverability(request, now)
+    if found is None:
+        return Fact(DELETES, [])
+    lines: list[Line] = [(found.ended,)] if found.ended else []
+    if found.data:
+        lines.append((Strong(f"{found.data}."), " ", *_describe_data_recovery(found)))
+    elif not found.is_known:
+        lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
+    if found.lost:
+        lines.append((PERMANENTLY_LOST, f" {'; '.join(found.lost)}."))
+    if found.is_known and request.is_deletion and not request.retention.is_restored:
+        lines += _describe_objects(request, found)
+    return Fact("Deleted" if request.outcome == Outcome.EXECUTED else DELETES, lines)
+
+
+def _describe_data_recovery(found: Recoverability) -> Line:
+    if not found.is_known:
+        return (Alert("Not checked yet:"), " assume that it cannot be restored.")
+    if found.are_disks_retained:
+        restorable = f"Restorable {found.deadline}. " if found.is_data_restorable else ""
+        return (f"{restorable}The disk is not deleted (reclaim policy Retain).",)
+    if found.is_data_restorable:
+        return (f"Restorable {found.deadline}, then lost.",)
+    return (Alert("Permanently lost."),)
+
+
+def _describe_objects(request: RequestView, found: Recoverability) -> list[Line]:
+    target = request.target
+    if target.kind in ("persistentvolumeclaims", "persistentvolumes") and found.data:
+        return []
+    objects = summarize_objects(request, skip_claims=bool(found.data))
+    restorable = (
+        ""
+        if not found.are_objects_restorable
+        else " Also restorable."
+        if found.is_data_restorable and not found.lost
+        else f" Restorable {found.deadline}, then lost."
+    )
+    emphasis = str if found.data else Strong
+    lines: list[Line] = [(emphasis(f"{objects or 'No workloads or Services'}."), restorable)]
+    if target.kind == "services" and request.load_balancers:
+        lines.append(("The approval also allows changing its type, which releases the address.",))
+    if not target.is_namespace:
+        return lines
+    if may_hold_only_secrets(request):
+        warning = " It looks empty, but may hold the only copy of a key or password."
+        return [*lines, (Alert(f"Secrets: {SECRETS_UNLISTED}."), warning)]
+    return [*lines, (f"Secrets: {SECRETS_UNLISTED}.",)]
+
+
+def describe_changes(request: RequestView) -> Fact:
+    """The signed lines, unless the title or a warning already shows them."""
+    if request.is_deletion or request.is_scale_to_zero:
+        return Fact(CHANGES, [])
+    if request.is_access:
+        return make_fact("Details", *request.change_lines[1:])
+    return make_fact(CHANGES, *request.change_lines)
+
+
+def format_requester(request: RequestView) -> str:
+    """Such as "Agent kiro, sponsored by alice"."""
+    requester = request.requester
+    who = f"Agent {requester.short_name}" if requester.agents else requester.username
+    sponsors = listed(requester.sponsors, 3)
+    return f"{who}, sponsored by {sponsors}" if sponsors else who
+
+
+def quote_reason(request: RequestView) -> str:
+    """The reason cannot close its own quotation marks. Empty if there is none."""
+    reason = request.reason.replace('"', "'")
+    return reason and f'"{reason}"'
+
+
+def describe_reason(request: RequestView) -> Fact:
+    if not request.reason:
+        return make_fact(REASON, "None given.")
+    return Fact(REASON, [(quote_reason(request), Muted(" (not verified)"))])
+
+
+def describe_follow_ups(requests: list[RequestView]) -> Fact:
+    """What the agent was denied because these are pending. It needs no approval of its own."""
+    tried = [line for each in requests if each.is_pending for line in each.also_tried]
     return Fact(
-        "Also tried",
-        [f"{', '.join(tried)} (passes once you have signed)"] if tried else [],
-        grave=True,
-        folds=True,
+        ALSO_TRIED, [(Alert("Allowed once you approve:"), f" {', '.join(tried)}")] if tried else []
     )
 
 
-def about_the_target(request: JsonObject, now: datetime) -> Iterator[Fact]:
-    """Warnings stand before the lines of a change, since an agent could hide them behind many
-    lines.
-    """
-    yield Fact("Protected", ["also from people"] if is_protected(request) else [], grave=True)
-    if not deletes(request) and not is_stop(request):
-        operation, lines = (
-            text(request, "spec", "operation"),
-            items(request, "spec", "change", "lines"),
-        )
-        # Only an update that takes a namespace out of environments has a change request.
-        left = (
-            items(request, "spec", "environments")
-            if operation == "UPDATE" and is_namespace(request)
-            else ()
-        )
-        yield Fact(
-            "Leaves",
-            [f"the environment {name}, which then no longer protects it" for name in left],
-            grave=True,
-        )
-        unseen = "a part of this change, which you cannot read here: reject it, and ask for smaller changes"
-        yield Fact(
-            "Left out",
-            [unseen] if any(map(LEFT_OUT.search, lines)) and operation != "DELETE" else [],
-            grave=True,
-        )
-        yield Fact("Allows", lines[:1], grave=True) if is_access(request) else Fact("Change", lines)
-        yield Fact("Login ends", last_moment(request, now), grave=True)
-        return
-    review = mapping(request, "status", "review")
-    seen = f" (seen {ago(parse_time(text(review, 'at')), now)})" if text(review, "inUse") else ""
-    yield Fact(
-        "In use", [f"{_in_use(request)}{seen}"], grave=use_of(request) is not Use.UNUSED, folds=True
-    )
-    if made := text(review, "madeAt"):
-        maker = f"by {text(review, 'madeBy')}" if text(review, "madeBy") else "not known by whom"
-        yield Fact("Made", [f"{ago(parse_time(made), now)}, {maker}"], folds=True)
-
-
-def about_the_fate(request: JsonObject, now: datetime) -> Iterator[Fact]:
-    fate = fate_of(request, now)
-    if fate is not None:
-        yield Fact("Kept data", [fate.since] if fate.since else [])
-        yield Fact(
-            LOST,
-            ["; ".join(fate.lost) or _NOTHING] if fate.lost or fate.back else [],
-            grave=bool(fate.lost),
-        )
-        yield Fact(BACK, ["; ".join(fate.back)] if fate.back else [], when=fate.when)
-
-
-def use_in_a_word(request: JsonObject) -> str:
-    return {Use.UNUSED: "no", Use.UNKNOWN: "not known"}.get(use_of(request), "yes")
-
-
-def _in_use(request: JsonObject) -> str:
-    return ", ".join(
-        filter(None, (use_in_a_word(request), text(request, "status", "review", "inUse")))
-    )
-
-
-def details(request: JsonObject, now: datetime, before: str = "") -> Iterator[Fact]:
-    """The rest about one request. `before`: the requester's other requests, in words."""
-    if deletes(request):
-        counts = ", ".join(
-            f"{kind}: {count}" for kind, count in mapping(request, "status", "impact").items()
-        )
-        secrets = in_short(items(request, "status", "review", "secrets"), 5)
-        yield Fact(
-            "Contains",
-            list(filter(None, (counts, secrets and f"Secrets that its workloads name: {secrets}"))),
-        )
-        yield Fact(
-            "Deletes",
-            items(request, "status", "losses") or items(request, "spec", "change", "lines"),
-        )
-    yield Fact("Asked before", [before] if before else [])
-    yield Fact(
-        "Round",
-        [f"{round_of(request)}: an earlier request for the same change has ended"]
-        if round_of(request) > 1
-        else [],
-    )
-    yield Fact("Signed", [signed_of(request)])
-    outcome = outcome_of(request)
-    yield Fact(
-        "Can sign",
-        [in_short(missing_of(request))]
-        if missing_of(request) and outcome == Outcome.PENDING
-        else [],
-    )
-    yield Fact(
-        "State",
-        [f"{outcome}, {time_left(request, now)} left" if outcome == Outcome.PENDING else outcome],
-    )
-
-
-def title_of_all(requests: Sequence[JsonObject]) -> str:
-    askers = list(dict.fromkeys(map(asker_of, requests)))
-    return f"{len(requests)} requests by {listed(askers, 2)} on {text(requests[0], 'spec', 'cluster', 'name')}"
-
-
-def rows_of(requests: Sequence[JsonObject], now: datetime) -> Iterator[Row]:
-    """A row says only what is not the same for all: `lost_with_each` and `facts_of_all` say that.
-
-    So the odd one stands out.
-    """
-    fates = _fates(requests, now)
-    shared, times = _shared_losses(fates), Counter(map(change_of, requests))
-    differing = [
-        (words, say)
-        for words, say in (("asked by", asked_by), ("reason:", reason_of))
-        if len(set(map(say, requests))) > 1
+def describe_undo(request: RequestView, now: datetime) -> list[str]:
+    """Who can restore an executed deletion, and the command. Empty if nothing is restorable."""
+    found = assess_recoverability(request, now)
+    if found is None or not found.deadline or request.outcome != Outcome.EXECUTED:
+        return []
+    return [
+        "A cluster administrator can restore it. The ClusterRole countersign-undo allows a partial restore.",
+        f"kubectl countersign undo {request.name}",
     ]
-    for request, fate in zip(requests, fates, strict=True):
-        is_idle, lost = (
-            use_of(request) is Use.UNUSED,
-            [each for each in fate.lost if each not in shared],
-        )
-        warnings = [
-            *suspension_notes(request),
-            "Protected also from people" if is_protected(request) else "",
-            "" if is_idle else f"In use: {_in_use(request)}",
-            f"{LOST}: {'; '.join(lost)}" if lost else "",
-        ]
-        notes = [
-            *(
-                ["not in use"] * is_idle
-                if deletes(request) or is_stop(request)
-                else items(request, "spec", "change", "lines")
-            ),
-            in_words({"volumes": mapping(request, "spec", "losses").get("volumes", 0)})
-            if fate.back
-            else "",
-            *(f"{words} {say(request)}" for words, say in differing),
-            f"asked more than once, here as {name_of(request)}"
-            if times[change_of(request)] > 1
-            else "",
-        ]
-        yield Row(
-            request, change_of(request), list(filter(None, warnings)), list(filter(None, notes))
-        )
-
-
-def lost_with_each(requests: Sequence[JsonObject], now: datetime) -> Fact:
-    fates = _fates(requests, now)
-    if shared := _shared_losses(fates):
-        return Fact(LOST, ["; ".join(shared)], grave=True, when="with each")
-    if losing := sum(bool(fate.lost) for fate in fates):
-        return Fact(LOST, [f"see {losing} of the {len(fates)} requests"], grave=True)
-    return Fact(LOST, [_NOTHING] if any(fate.back for fate in fates) else [])
-
-
-def facts_of_all(requests: Sequence[JsonObject], now: datetime) -> Iterator[Fact]:
-    for title, say in (("Asked by", asked_by), ("Reason", reason_of)):
-        said = set(map(say, requests))
-        yield Fact(title, list(said) if len(said) == 1 else [], folds=True)
-    fates = _fates(requests, now)
-    for when, count in Counter(fate.when for fate in fates if fate.back).items():
-        which = "all" if count == len(fates) else f"{count} of the"
-        yield Fact(
-            BACK,
-            [f"{which} {len(fates)}" + ", without what is lost" * any(fate.lost for fate in fates)],
-            when=when,
-        )
-    seen = [
-        parse_time(at)
-        for each in requests
-        if (deletes(each) or is_stop(each)) and (at := text(each, "status", "review", "at"))
-    ]
-    yield _meanwhile(requests)
-    yield Fact("Use was seen", [f"{day_of(min(seen), now)}, {min(seen):%H:%M} UTC"] if seen else [])
-
-
-def _fates(requests: Sequence[JsonObject], now: datetime) -> list[Fate]:
-    return [fate_of(request, now) or Fate() for request in requests]
-
-
-def _shared_losses(fates: Sequence[Fate]) -> list[str]:
-    return [each for each in fates[0].lost if all(each in fate.lost for fate in fates)]

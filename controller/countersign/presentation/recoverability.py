@@ -1,104 +1,122 @@
-"""What a deletion takes for good, and what people can bring back.
+"""What a deletion loses permanently, and what can be restored.
 
-Page, terminal, lists and messages all ask `fate_of`.
-
-Only the part of the operator that keeps data knows it, and says it in `status.kept`
-(features/undo/volumes/reconciler.py). What it does not promise there is lost.
+Only the operator knows what it retains and records. What its status does not promise is lost.
 """
 
-from collections.abc import Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.api.outcomes import Outcome
-from countersign.api.sentences import parse_retention
-from countersign.kube.document import JsonObject, items, mapping, text
+from countersign.api.quantity import bytes_in
+from countersign.api.retention import Retention
+from countersign.api.status_types import LossKind
 from countersign.kube.durations import parse_duration
-from countersign.presentation.change_requests import (
-    day_of,
-    deletes,
-    in_words,
-    is_namespace,
-    outcome_of,
-)
+from countersign.presentation.change_requests import day_of
+from countersign.presentation.request_view import RequestView, TargetView
+from countersign.presentation.text import format_count
 
-BACK: Final = "Can be brought back"
-LOST: Final = "Lost for good"
-
-_KNOWN: Final = frozenset(
+_BUILT_IN_GROUPS: Final = frozenset(
     {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
 )
-"""For these API groups, we know what a deletion takes along.
-
-Other kinds have controllers that may delete anything, also outside the cluster.
+"""For these API groups, we know what a deletion cascades to. Other kinds have controllers that may
+delete anything, also outside the cluster.
 """
+_ALL_OBJECTS: Final = "every object in the namespace"
+_DISPLAYED: Final = {
+    "every object in it": _ALL_OBJECTS,
+    "every object in it, with Secrets": f"{_ALL_OBJECTS}, including Secrets",
+    "all that Countersign keeps under this name. Nobody can undo it then": (
+        "the data that Countersign has retained under this name"
+    ),
+}
+"""Phrases of `status.kept`, which must stay for released plugins, and how they are displayed."""
+_UNITS: Final = ("bytes", "KiB", "MiB", "GiB", "TiB")
 
 
-class Fate(NamedTuple):
-    lost: Sequence[str] = ()
-    """Empty only if the operator has looked."""
-    back: Sequence[str] = ()
-    when: str = ""
-    """Such as "until 29 December"."""
-    since: str = ""
-    """What became of the kept data."""
+class Recoverability(NamedTuple):
+    is_known: bool = True
+    """False until the operator has counted what the deletion destroys."""
+    data: str = ""
+    """Such as "500 GiB on 1 volume"."""
+    size: str = ""
+    is_data_restorable: bool = False
+    are_disks_retained: bool = False
+    """Whether the reclaim policy of every volume is Retain."""
+    are_objects_restorable: bool = False
+    deadline: str = ""
+    """Such as "until 29 December"; "" if nothing can be restored."""
+    lost: tuple[str, ...] = ()
+    """What is permanently lost besides the volumes."""
+    ended: str = ""
+    """What became of the retained data, as a sentence."""
+
+    @property
+    def is_data_lost(self) -> bool:
+        return bool(self.data) and not self.is_data_restorable
+
+    @property
+    def is_irreversible(self) -> bool:
+        return not self.is_known or self.is_data_lost or bool(self.lost)
 
 
-def fate_of(request: JsonObject, now: datetime) -> Fate | None:
+def assess_recoverability(request: RequestView, now: datetime) -> Recoverability | None:
     """None if the request deletes nothing, or has ended without a deletion."""
-    said = text(request, "status", "kept")
-    if text(request, "spec", "target", "resource") == "secrets/erase":
-        is_over = outcome_of(request) in (Outcome.REJECTED, Outcome.EXPIRED)
-        return None if is_over else Fate(["the values of this Secret"])
-    if not deletes(request) or (
-        outcome_of(request) in (Outcome.REJECTED, Outcome.EXPIRED) and not said
-    ):
+    retention, target = request.retention, request.target
+    is_abandoned = request.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
+    if (target.resource, target.subresource) == ("secrets", "erase"):
+        return None if is_abandoned else Recoverability(lost=("the values of this Secret",))
+    if not request.is_deletion or (is_abandoned and retention == Retention()):
         return None
-    counted = in_words(mapping(request, "spec", "losses"))
-    if "losses" not in mapping(request, "status"):
-        return Fate([f"not known (it deletes {counted})" if counted else "not known"])
-    retention = parse_retention(said)
+    if not request.is_counted:
+        balancers = request.load_balancers
+        return Recoverability(
+            is_known=False,
+            data=format_data(request),
+            lost=(format_count(balancers, "load balancer"),) if balancers else (),
+        )
     if retention.is_restored:
-        return Fate(since=retention.ended)
-    lost, back = list(retention.lost), list(retention.restorable)
-    if not back:
-        whole = (
-            []
-            if retention.covers_all_objects
-            else ["every object in it" if is_namespace(request) else "the object itself"]
-        )
-        return Fate(
-            [*(lost or filter(None, [counted])), *whole, *_unseen(request, lost)],
-            since=retention.ended,
-        )
-    if is_namespace(request) and not retention.covers_all_objects:
-        used = items(request, "status", "review", "secrets")
-        secrets = (
-            f"all its Secrets, among them {' and '.join(used[:2])}"
-            if used
-            else "any Secrets (not counted)"
-        )
-        lost += [secrets, "any accounts, policies, Jobs and custom resources"]
-    return Fate([*lost, *_unseen(request, lost)], back, back_until(said, outcome_of(request), now))
-
-
-def _unseen(request: JsonObject, lost: Sequence[str]) -> list[str]:
-    group, resource = (text(request, "spec", "target", field) for field in ("group", "resource"))
-    is_known = (
-        resource.endswith("routes")
-        if group == "gateway.networking.k8s.io"
-        else group in _KNOWN and resource != "nodes"
+        return Recoverability(ended=retention.ended)
+    disks = [each for each in request.losses.items if each.kind is not LossKind.LOAD_BALANCER]
+    # A PersistentVolumeClaim that is not bound has no data, and is restored like any object.
+    has_data = retention.volume_count or not retention.restorable or any(d.size for d in disks)
+    return Recoverability(
+        data=format_data(request) if has_data else "",
+        size=_format_total_size(request),
+        is_data_restorable=bool(retention.volumes and retention.restorable),
+        are_disks_retained=bool(disks)
+        and all(each.is_disk_retained for each in disks)
+        and not request.losses.more_claims,
+        are_objects_restorable=bool(retention.objects and retention.restorable),
+        deadline=format_deadline(retention, request.outcome, now) if retention.restorable else "",
+        lost=_list_lost(request),
+        ended=retention.ended,
     )
-    return [] if lost or is_known else ["not known: what its controller deletes with it"]
 
 
-def back_until(said: str, outcome: str, now: datetime) -> str:
-    """How long people can bring it back, by the sentence `kept`; "" if they cannot.
+def format_data(request: RequestView) -> str:
+    """Such as "500 GiB on 1 volume"; "" if the target has no volume."""
+    count, size = request.retention.volume_count or request.volumes, _format_total_size(request)
+    volumes = format_count(count, "volume") if count else ""
+    return f"{size} on {volumes}" if size and volumes else volumes
 
-    Before the signature, the day is that of a deletion made now. A later one is kept longer. For
-    less than a day, a day would promise too much.
+
+def _format_total_size(request: RequestView) -> str:
+    total = sum(bytes_in(each.size) for each in request.losses.items)
+    bound = "At least " if request.losses.more_claims else ""
+    return request.retention.volume_size or (f"{bound}{format_size(total)}" if total else "")
+
+
+def format_size(size: float) -> str:
+    power = next((power for power in (4, 3, 2, 1) if size >= 1024**power), 0)
+    return f"{size / 1024**power:.4g} {_UNITS[power]}"
+
+
+def format_deadline(retention: Retention, outcome: str, now: datetime) -> str:
+    """How long the deletion can be undone; "" if it cannot.
+
+    Before the approval, the date is that of a deletion made now; a later one is retained longer.
+    A retention of less than a day has no date, which would promise too much.
     """
-    retention = parse_retention(said)
     if retention.until:
         return f"until {day_of(retention.until, now)}"
     if not retention.span:
@@ -107,3 +125,26 @@ def back_until(said: str, outcome: str, now: datetime) -> str:
     if outcome != Outcome.PENDING or not span.days:
         return f"for {retention.span} after the deletion"
     return f"until {day_of(now + span, now)}"
+
+
+def _list_lost(request: RequestView) -> tuple[str, ...]:
+    retention, target = request.retention, request.target
+    volumes = (retention.volumes, f"volume {target.name}")  # `data` describes these
+    lost = [_DISPLAYED.get(each, each) for each in retention.lost if each not in volumes]
+    if not retention.restorable and not retention.lost and request.load_balancers:
+        lost.append(format_count(request.load_balancers, "load balancer"))
+    if retention.covers_all_objects:
+        pass
+    elif not retention.restorable:
+        lost.append(_ALL_OBJECTS if target.is_namespace else "the object")
+    elif target.is_namespace:  # an operator without a history copied only workloads
+        lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]
+    if not retention.lost and not _is_cascade_known(target):
+        lost.append("whatever its controller deletes with it")
+    return tuple(lost)
+
+
+def _is_cascade_known(target: TargetView) -> bool:
+    if target.group == "gateway.networking.k8s.io":
+        return target.resource.endswith("routes")
+    return target.group in _BUILT_IN_GROUPS and target.resource != "nodes"

@@ -1,5 +1,5 @@
-"""How grave a change request is: where it stands in a list, and whether people type its name before
-they sign.
+"""How severe a change request is: its place in a list, and whether a reviewer must type the name of
+its target.
 """
 
 from collections.abc import Iterable
@@ -7,53 +7,49 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import Use
-from countersign.kube.document import JsonObject, mapping, text
-from countersign.presentation.change_requests import called, deletes, is_stop
-from countersign.presentation.recoverability import fate_of
+from countersign.presentation.contents import may_hold_only_secrets
+from countersign.presentation.production import find_production_signs
+from countersign.presentation.recoverability import assess_recoverability
+from countersign.presentation.request_view import RequestView
+from countersign.presentation.warnings import list_warnings
 
-_PLACES: Final = {use.value: place for place, use in enumerate(Use)}
-
-
-def is_protected(request: JsonObject) -> bool:
-    """Whether people need signatures there, too."""
-    return mapping(request, "status", "review").get("protectedFromPeople") is True
+_USE_ORDER: Final = {use: place for place, use in enumerate(Use)}
 
 
-def use_of(request: JsonObject) -> Use:
-    """Only the target of a deletion or a stop counts as in use."""
-    said = text(request, "status", "review", "use")
-    return (
-        Use.UNUSED
-        if not (deletes(request) or is_stop(request))
-        else Use(said)
-        if said in _PLACES
-        else Use.UNKNOWN
-    )
+def get_use(request: RequestView) -> Use | None:
+    """None unless the request deletes its target or scales it to zero."""
+    return request.review.use if request.is_deletion or request.is_scale_to_zero else None
 
 
-def needs_name(request: JsonObject, now: datetime) -> bool:
-    """Whether the target is protected from people, is in use, or takes with it what cannot be
-    brought back. What nobody knows counts as yes.
+def requires_typed_name(request: RequestView, now: datetime) -> bool:
+    """Whether the target is protected from people, looks like production, was relabelled by an
+    agent, is in use, or cannot be restored. What is unknown counts as yes.
     """
-    fate = fate_of(request, now)
-    return is_protected(request) or use_of(request) is not Use.UNUSED or bool(fate and fate.lost)
-
-
-def names_to_type(request: JsonObject) -> tuple[str, str]:
-    """Without and with the namespace."""
-    return " ".join(text(request, "spec", "target", "name").split()), called(request)
-
-
-def rank(request: JsonObject, now: datetime) -> tuple[int, ...]:
-    """The gravest request has the smallest."""
-    losses = sum(mapping(request, "spec", "losses").values())
+    recoverability = assess_recoverability(request, now)
     return (
-        not is_protected(request),
-        _PLACES[use_of(request)],
-        not needs_name(request, now),
-        -losses,
+        request.review.is_protected_from_people
+        or bool(find_production_signs(request))
+        or bool(request.review.label_changes)
+        or get_use(request) not in (None, Use.UNUSED)
+        or bool(recoverability and recoverability.is_irreversible)
     )
 
 
-def gravest_first(requests: Iterable[JsonObject], now: datetime) -> list[JsonObject]:
-    return sorted(requests, key=lambda request: rank(request, now))
+def list_accepted_names(request: RequestView) -> tuple[str, str]:
+    return request.target.name, request.target.full_name
+
+
+def rank_severity(request: RequestView, now: datetime) -> tuple[int, ...]:
+    """The most severe request has the smallest rank."""
+    return (
+        not request.review.is_protected_from_people,
+        not find_production_signs(request),
+        _USE_ORDER[get_use(request) or Use.UNUSED],
+        not (list_warnings(request, now) or requires_typed_name(request, now)),
+        not may_hold_only_secrets(request),
+        -request.volumes - request.load_balancers,
+    )
+
+
+def sort_by_severity(requests: Iterable[RequestView], now: datetime) -> list[RequestView]:
+    return sorted(requests, key=lambda request: rank_severity(request, now))

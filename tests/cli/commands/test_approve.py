@@ -60,7 +60,7 @@ def test_what_loses_data_takes_its_exact_name(typed):
     desk = Desk(change_request())
     assert approve(desk, typed) == 1
     assert ("That is not the target's name" in desk.shown) == bool(typed)
-    assert "Nothing was signed." in desk.shown
+    assert "Nothing was approved." in desk.shown
     assert not desk.written
 
 
@@ -151,10 +151,7 @@ def test_who_is_missing_gets_a_line():
     desk = Desk(change_request(required=2))
     assert approve(desk, "payments") == 0
     assert "1 of 2 so far" in desk.shown
-    assert (
-        f"Who else can sign: carol. Send them this line:\n  countersign approve {PAYMENTS}\n"
-        in desk.shown
-    )
+    assert f"Ask carol to run:\n  countersign approve {PAYMENTS}\n" in desk.shown
 
 
 def test_signed_already():
@@ -162,7 +159,7 @@ def test_signed_already():
     desk = Desk(change_request(required=2))
     approve(desk, "payments")
     assert approve(desk) == 0
-    assert desk.shown.count(f"Send them this line:\n  countersign approve {PAYMENTS}\n") == 2
+    assert desk.shown.count(f"Ask carol to run:\n  countersign approve {PAYMENTS}\n") == 2
     assert len(desk.written) == 1
 
 
@@ -172,7 +169,7 @@ def test_others_have_signed_meanwhile():
         PAYMENTS, outcome="Approved", message="carol signed.", approvals=[{"reviewer": "carol"}]
     )
     assert approve(desk) == 0
-    assert "does not need your signature any more. carol signed." in desk.shown
+    assert "no longer needs your review. carol signed." in desk.shown
 
 
 @pytest.mark.parametrize("verdict", [ReviewerVerdict.APPROVE, ReviewerVerdict.REJECT])
@@ -186,7 +183,7 @@ def test_what_cannot_be_signed_leaves_the_others_their_turn(capsys, verdict):
     assert [each["spec"]["changeRequest"] for _, each in desk.written] == [PAYMENTS]
     told = capsys.readouterr().err
     assert "No change request has 'gone' in its name." in told
-    assert "bob cannot sign delete-namespace-vault-7b01d4aa." in told
+    assert f"bob cannot {verdict.lower()} delete-namespace-vault-7b01d4aa." in told
 
 
 def test_a_part_of_several_names(capsys):
@@ -220,27 +217,31 @@ def test_more_would_be_lost_meanwhile():
     desk = Desk(change_request(), later)
     assert approve(desk, "payments", names=(PAYMENTS,)) == 0
     assert "9 volumes" in desk.shown
-    assert "2: an earlier request for the same change has ended" in desk.shown
+    assert "2: an earlier request for this change has ended" in desk.shown
     assert [each["spec"]["changeRequest"] for _, each in desk.written] == [later.meta.name]
 
 
 def test_ended_meanwhile():
     desk = Desk(change_request(expires_at=NOW - HOUR))
     assert approve(desk) == 1
-    assert "has ended, and cannot be signed. It expired at 2026-11-22T11:00:00Z." in desk.shown
+    assert "its state is Expired. It expired at 2026-11-22T11:00:00Z." in " ".join(
+        desk.shown.split()
+    )
 
 
 def test_a_sponsor_hears_it_before_typing(home, capsys):
     key_file(home / ".ssh", "alice")
     desk = Desk(change_request(), username="alice@example.com")
-    assert f"alice cannot sign {PAYMENTS}. Who can: bob, carol." in refusal(capsys, desk)
+    assert f"alice cannot approve {PAYMENTS}. Ask an eligible reviewer: bob, carol." in refusal(
+        capsys, desk
+    )
 
 
 @pytest.mark.parametrize("username", ["system:serviceaccount:agents:kiro", "mallory@example.com"])
 def test_an_agent_or_a_stranger_signs_nothing_with_bob_s_key(username):
     desk = Desk(change_request(), username=username)
     with pytest.raises(
-        CountersignError, match=f"you are {username}, and no Reviewer has this username"
+        CountersignError, match=f"authenticated as {username}, and no Reviewer has this username"
     ):
         approve(desk, "payments")
     assert not desk.written
@@ -252,7 +253,7 @@ def test_no_registered_key(home):
     (home / ".ssh/id_old.pub").symlink_to("/Volumes/backup/id_old.pub")
     with pytest.raises(
         NoKeyError,
-        match=r"(?s)counts for bob.*laptop \(SHA256:.*SSH_AUTH_SOCK.*\n\S+/id_old.pub cannot be read",
+        match=r"(?s)registered for Reviewer bob.*laptop \(SHA256:.*SSH_AUTH_SOCK.*\n\S+/id_old.pub cannot be read",
     ):
         approve(Desk(change_request()), "payments")
 
@@ -276,10 +277,13 @@ def test_a_key_named_by_hand(home):
     assert approve(Desk(change_request()), "payments", key=key_file(other, "bob")) == 0
     carols = key_file(other, "carol")
     desk = Desk(change_request())
-    with pytest.raises(NoKeyError, match=r"id_carol does not count for bob\. Registered: laptop"):
+    with pytest.raises(
+        NoKeyError,
+        match=r"id_carol is not registered for Reviewer bob, or has expired\. Registered keys: laptop",
+    ):
         approve(desk, "payments", key=carols)
     carols.with_suffix(".pub").unlink()
-    with pytest.raises(NoKeyError, match="does not count for bob"):
+    with pytest.raises(NoKeyError, match="is not registered for Reviewer bob"):
         approve(desk, "payments", key=carols)
     assert desk.shown == "", "nothing was asked"
     with pytest.raises(CountersignError, match="There is no key file"):
@@ -291,7 +295,7 @@ def test_a_key_named_by_hand(home):
     [
         (
             {"statement": change_request().statement.replace("payments", "scratch")},
-            "contradicts its other fields. Do not sign it",
+            "contradicts its other fields. Do not approve it",
         ),
         ({"losses": {"volumes": 0, "loadBalancers": 0}}, "contradicts its other fields"),
         (
@@ -314,7 +318,7 @@ def test_an_expired_key_is_not_taken(home):
     body["spec"]["keys"][0]["notAfter"] = "2026-01-01T00:00:00Z"
     desk.put(body)
     with pytest.raises(
-        NoKeyError, match=r"No key on this machine counts for bob.*until 2026-01-01"
+        NoKeyError, match=r"No key on this machine is registered for Reviewer bob.*until 2026-01-01"
     ):
         approve(desk, "payments")
 

@@ -12,7 +12,7 @@ from countersign.api.types import Change, Losses, Requester, Target
 from countersign.cli.commands import signing
 from countersign.cli.commands.approve import sign_all
 from countersign.cli.kubectl import KubectlError
-from tests.support.objects import KIRO, NOW
+from tests.support.objects import NOW
 from tests.support.signing_desk import Desk, asked, key_file, looked_at
 
 pytestmark = pytest.mark.usefixtures("home")
@@ -71,15 +71,16 @@ def test_22_previews_take_one_answer_and_one_signature(signed):
     assert approved(desk) == sorted(desk.requests)
     assert desk.shown.count("[y/N]") == 1
     shown = [" ".join(line.split()) for line in desk.shown.splitlines()]
-    assert shown[:2] == [
+    assert shown[:4] == [
         "22 requests by kiro on prod-eu-1",
-        '1. Delete namespace preview-0: not in use; 1 volume; reason: "stale" (its own words)',
+        "1. Delete namespace preview-0",
+        "Idle. 1 Deployment, restorable until 29 November.",
+        'Reason: "stale"',
     ]
-    assert shown[22:26] == [
-        "22. Delete namespace preview-21: not in use; 1 volume; reason: none given",
-        "Lost for good nothing, if it is brought back in time",
-        f"Asked by {KIRO}, run by alice",
-        "Can be brought back until 29 November: all 22",
+    assert shown[66:69] == [
+        "Reason: none given",
+        "Deletes Secrets: cannot be listed.",
+        "Requester Agent kiro, sponsored by alice",
     ]
     assert desk.shown.count("can now run the same command again, until") == 1
 
@@ -88,7 +89,7 @@ def test_22_previews_take_one_answer_and_one_signature(signed):
 def test_any_other_answer_signs_nothing(signed, typed):
     desk = Desk(*previews(22)).harmless()
     assert decide(desk, typed, names=tuple(desk.requests)) == 1
-    assert "Nothing was signed." in desk.shown
+    assert "Nothing was approved." in desk.shown
     assert not desk.written
     assert not signed
 
@@ -99,19 +100,30 @@ def test_what_loses_nothing_takes_a_yes():
     assert approved(desk) == sorted(desk.requests)
 
 
-@pytest.mark.parametrize("typed", ["payments-prod", "", "y", "12", "preview-0"])
-def test_production_among_previews_comes_first_and_is_left_out_without_its_name(signed, typed):
-    production = asked("payments-prod", 0x77)
-    desk = Desk(*previews(11), production).harmless()
-    desk.set_status(production.meta.name, **looked_at("Serving", "running, 3 of 3 pods ready"))
-    is_named = typed == "payments-prod"
+@pytest.mark.parametrize("typed", ["payments", "", "y", "12", "preview-0"])
+def test_a_target_in_use_comes_first_and_is_skipped_without_its_name(signed, typed):
+    live = asked("payments", 0x77)
+    desk = Desk(*previews(11), live).harmless()
+    desk.set_status(live.meta.name, **looked_at("Serving", "3 of 3 pods ready"))
+    is_named = typed == "payments"
     assert decide(desk, typed, "y", names=tuple(desk.requests)) == (not is_named)
-    assert "payments-prod" in desk.shown.splitlines()[1]
-    assert (len(approved(desk)), production.meta.name in approved(desk)) == (
-        11 + is_named,
-        is_named,
-    )
+    assert "payments" in desk.shown.splitlines()[1]
+    assert (len(approved(desk)), live.meta.name in approved(desk)) == (11 + is_named, is_named)
     assert signed == ["approve-list"]
+
+
+@pytest.mark.parametrize(
+    ("typed", "signatures"), [("preview-api", ["approve", "approve-list"]), ("y", ["approve-list"])]
+)
+def test_production_is_approved_separately_and_only_by_its_name(signed, typed, signatures):
+    production = asked("preview-api", 0x77)
+    desk = Desk(*previews(2), production).harmless()
+    desk.set_status(production.meta.name, **looked_at(labels={"env": "production"}))
+    decide(desk, typed, "y", names=tuple(desk.requests))
+    alone, _, batch = desk.shown.partition("2 requests by kiro")
+    assert "Looks like production: label env=production" in alone
+    assert "preview-api" not in batch
+    assert (signed, production.meta.name in approved(desk)) == (signatures, typed != "y")
 
 
 def test_no_to_the_last_question_signs_nothing_also_after_a_name():
@@ -149,7 +161,7 @@ def test_what_this_person_cannot_sign_is_named_first_and_left_out(capsys):
         sign_all(ReviewerVerdict.APPROVE, tuple(desk.requests), desk, terminal, NOW, patience=0)
         == 1
     )
-    assert "bob cannot sign delete-namespace-vault-00000077." in told[0]
+    assert "bob cannot approve delete-namespace-vault-00000077." in told[0]
     assert "vault" not in desk.shown
     assert len(approved(desk)) == 2
 
@@ -158,8 +170,8 @@ def test_of_several_requesters_each_line_names_its_own():
     kiras = asked("shop", 0x77, requester=Requester("kira", "kira", ("kira",), ("carol",)))
     desk = Desk(*previews(2), kiras).harmless()
     assert decide(desk, "3", names=tuple(desk.requests)) == 0
-    [own] = [line for line in desk.shown.splitlines() if "asked by kira, run by carol" in line]
-    assert "Delete namespace shop" in own
+    row = desk.shown.partition("Delete namespace shop")[2].splitlines()[:3]
+    assert row[2].strip() == "Requester: Agent kira, sponsored by carol"
 
 
 PROTECTION = asked(
@@ -199,7 +211,7 @@ def test_a_change_that_one_line_tells_is_in_the_list(signed):
     desk = Desk(scaled(("spec.replicas: 3 -> 0",)), *previews(1)).harmless()
     assert decide(desk, "2", names=tuple(desk.requests)) == 0
     assert signed == ["approve-list"]
-    assert "Stop Deployment shop/web (3 replicas)" in desk.shown
+    assert "Scale Deployment shop/web from 3 replicas to zero" in desk.shown
 
 
 @pytest.mark.parametrize(
@@ -227,10 +239,7 @@ def test_one_reason_and_one_signature_reject_several(signed):
 def test_who_is_missing_gets_one_line_for_all():
     desk = Desk(*previews(2, required=2)).harmless()
     assert decide(desk, "2", names=tuple(desk.requests)) == 0
-    assert (
-        "Who else can sign: carol. Send them this line:\n  countersign approve 00000000 00000001\n"
-        in desk.shown
-    )
+    assert "Ask carol to run:\n  countersign approve 00000000 00000001\n" in desk.shown
 
 
 def test_one_that_fails_is_told_and_the_others_count(capsys, monkeypatch):
@@ -248,7 +257,10 @@ def test_one_that_fails_is_told_and_the_others_count(capsys, monkeypatch):
         capsys.readouterr().err
         == "error: delete-namespace-preview-1-00000001: preview-1 has ended.\n"
     )
-    assert ("Signed 2 of 3." in desk.shown, "has not counted" in desk.shown) == (True, False)
+    assert ("You approved 2 of 3 requests." in desk.shown, "has not counted" in desk.shown) == (
+        True,
+        False,
+    )
     assert len(approved(desk)) == 2
 
 
@@ -262,6 +274,6 @@ def test_an_older_cluster_takes_no_list(capsys, monkeypatch):
     monkeypatch.setattr(desk, "write", refusing)
     assert decide(desk, "2", names=tuple(desk.requests)) == 1
     assert (
-        "does not accept one signature for several requests. Sign each request alone."
+        "does not accept one signature for several requests. Review each request separately."
         in capsys.readouterr().err
     )

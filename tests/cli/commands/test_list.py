@@ -5,11 +5,13 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.names import ANNOTATION_REASON
 from countersign.api.types import Losses, Meta, Requester, Target
 from countersign.cli.commands import list as pending
 from countersign.cli.commands.list import list_command
 from countersign.cli.kubectl import KubectlError
-from countersign.presentation.change_requests import fits_a_list
+from countersign.presentation.batches import is_batchable
+from countersign.presentation.request_view import read_request
 from tests.support.objects import NOW, change_request
 from tests.support.signing_desk import PAYMENTS, Desk, asked, looked_at, reviewer
 from tests.support.world import HandClock, World
@@ -34,23 +36,21 @@ def test_what_waits_for_me_comes_first(listed):
     desk.set_status(PAYMENTS, **looked_at("Serving", lost="load balancer payments/web"))
     assert listed(desk).splitlines() == [
         "Waiting for you, bob:",
-        "NAME                                 IN USE   LOST FOR GOOD                CAN BE BROUGHT BACK   ASKED BY   SIGNED   TIME LEFT",
-        "delete-namespace-payments-00000000   yes      load balancer payments/web   until 29 November     kiro       0 of 1   24h",
+        "NAME                                USAGE   DELETES      REQUESTER  REASON  APPROVALS  EXPIRES",
+        "delete-namespace-payments-00000000  In use  partly lost  kiro       -       0 of 1     24h",
         "",
-        "Read and sign it: countersign approve delete-namespace-payments-00000000",
+        "To review it:",
+        "  countersign approve delete-namespace-payments-00000000",
         "",
-        "Waiting for others:",
-        "NAME                                IN USE   LOST FOR GOOD   CAN BE BROUGHT BACK   ASKED BY   SIGNED   TIME LEFT",
-        "delete-namespace-billing-7b01d4aa   no       -               until 29 November     kira       0 of 2   24h",
+        "Waiting for other reviewers:",
+        "NAME                               USAGE  DELETES     REQUESTER  REASON  APPROVALS  EXPIRES",
+        "delete-namespace-billing-7b01d4aa  Idle   restorable  kira       -       0 of 2     24h",
     ]
 
 
 def test_the_command_to_copy_signs_on_the_same_cluster(listed):
     shown = listed(Desk(change_request()), "--context", "prod", "--kubeconfig=my clusters")
-    assert (
-        f"Read and sign it: countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n"
-        in shown
-    )
+    assert f"  countersign approve {PAYMENTS} --context=prod '--kubeconfig=my clusters'\n" in shown
 
 
 def test_what_somebody_can_confirm_is_theirs(listed):
@@ -67,10 +67,10 @@ def test_what_somebody_can_confirm_is_theirs(listed):
         }
     )
     desk.set_status(PAYMENTS, confirmer="dora")
-    own, _, others = listed(desk).partition("\nWaiting for others:\n")
-    assert own.startswith("Asked with your login, dora, and waiting for your touch:\nNAME")
+    own, _, others = listed(desk).partition("\nWaiting for other reviewers:\n")
+    assert own.startswith("Requested with your credentials, dora:\nNAME")
     assert own.endswith(
-        f"\nIf you asked for this, read it and touch your key: countersign confirm {PAYMENTS}\n"
+        f"\nIf you requested this, confirm it with your hardware key:\n  countersign confirm {PAYMENTS}\n"
     )
     assert "billing" in others
 
@@ -89,8 +89,8 @@ def test_only_the_latest_round_is_listed_also_of_another_version_of_the_api(list
 def test_an_environment_has_come_to_require_more(listed):
     """The agent is told the same number."""
     desk = Desk(change_request())
-    desk.set_status(PAYMENTS, signed="1 of 2: carol")
-    assert "   1 of 2: carol   " in listed(desk)
+    desk.set_status(PAYMENTS, quorum={"approved": 1, "required": 2})
+    assert "  1 of 2  " in listed(desk)
 
 
 def test_nothing_tells_an_agent_to_sign(listed):
@@ -100,7 +100,7 @@ def test_nothing_tells_an_agent_to_sign(listed):
     )
     shown = listed(desk)
     assert "approve" not in shown
-    assert shown.startswith("Waiting for signatures, not for yours:\nNAME")
+    assert shown.startswith("Waiting for other reviewers:\nNAME")
 
 
 def test_other_errors_are_told(listed):
@@ -133,9 +133,9 @@ def test_live_until_ctrl_c(monkeypatch, listed, capsys):
     monkeypatch.setattr("time.sleep", sleep)
     with pytest.raises(KeyboardInterrupt):
         listed(desk, "-w")
-    first, _, then = capsys.readouterr().out.partition("Nothing waits")
+    first, _, then = capsys.readouterr().out.partition("No change requests")
     assert first.startswith("Waiting for you, bob:")
-    assert then == " for signatures.\n"
+    assert then == " are waiting for approval.\n"
 
 
 REFUSED = KubectlError(
@@ -161,7 +161,7 @@ def test_watching_outlasts_an_outage_and_ends_where_trying_again_is_no_use(
     with pytest.raises(KubectlError, match="may not"):
         listed(desk, "-w")
     shown = capsys.readouterr().out
-    assert shown.count("This goes on trying: refused\n") == 1
+    assert shown.count("Retrying: refused\n") == 1
     assert shown.count("Waiting for you, bob:") == 2
 
 
@@ -185,14 +185,54 @@ def test_what_belongs_together_has_one_command(listed):
     others = asked(
         "crm", 0x88, expires_at=after(1), requester=Requester("kira", "kira", ("kira",), ("alice",))
     )
-    shown = listed(Desk(much_later, *previews, others))
-    first, command, rest = shown.partition(
-        "\nRead these 4, and sign once for all: countersign approve 00000000 00000001 00000002 00000003\n\n"
+    shown = listed(Desk(much_later, *previews, others).harmless())
+    assert shown.count("together") == 1
+    assert shown.endswith("together:\n  countersign approve 00000000 00000001 00000002 00000003\n")
+
+
+def give_reason(desk, name, reason):
+    desk.objects["changerequests", "", name]["metadata"]["annotations"] = {
+        ANNOTATION_REASON: reason
+    }
+
+
+def test_no_command_is_suggested_for_unrelated_or_risky_requests(listed):
+    desk = Desk(*(asked(f"app-{number}", number) for number in range(7))).harmless()
+    names = list(desk.requests)
+    desk.set_status(names[0], **looked_at("Running"))
+    desk.set_status(names[1], **looked_at(labels={"env": "prod"}))
+    desk.set_status(names[2], **looked_at(lost="load balancer app-2/web"))
+    desk.set_status(names[3], impact={})
+    desk.objects["changerequests", "", names[3]]["spec"]["losses"] = {}
+    give_reason(desk, names[4], "another reason")
+    assert listed(desk).endswith("together:\n  countersign approve 00000005 00000006\n")
+
+
+@pytest.mark.parametrize(("width", "is_table"), [(60, False), (80, False), (140, True)])
+def test_the_list_fits_the_terminal_and_keeps_every_fact(monkeypatch, width, is_table):
+    monkeypatch.setenv("COLUMNS", str(width))
+    monkeypatch.setenv("NO_COLOR", "1")
+    desk = Desk(change_request())
+    kept = "Kept for 7d after the deletion: 2 volumes, 500 GiB; every object in it."
+    desk.set_status(PAYMENTS, **looked_at("Mounted", labels={"env": "prod"}) | {"kept": kept})
+    give_reason(desk, PAYMENTS, "stale 世界\n" * 50)
+    request = read_request(desk.objects["changerequests", "", PAYMENTS])
+    pending.show_pending([request], "bob", desk.typing(), NOW)
+    lines = desk.shown.splitlines()
+    assert max(len(line) + 2 * line.count("世") for line in lines) <= width
+    assert lines[1].startswith("NAME") is is_table
+    facts = (
+        PAYMENTS,
+        "Looks like production",
+        "In use",
+        "500 GiB, restorable",
+        "kiro",
+        "stale",
+        "0 of 1",
+        "24h",
     )
-    assert command
-    assert first.count("preview-") == 4
-    assert "preview" not in rest
-    assert rest.endswith("Read and sign it: countersign approve delete-namespace-shop-00000077\n")
+    places = [desk.shown.index(fact) for fact in facts]
+    assert places == sorted(places)
 
 
 def test_one_namespace_is_one_piece_of_work(listed):
@@ -205,14 +245,16 @@ def test_one_namespace_is_one_piece_of_work(listed):
         )
         for number, name in enumerate(("data-0", "data-1"))
     ]
-    assert "approve 00000000 00000001\n" in listed(Desk(*claims))
+    assert "approve 00000000 00000001\n" in listed(Desk(*claims).harmless())
 
 
 def test_a_change_of_protection_belongs_to_nothing(listed):
     setting = Target(
         "kube-countersign.dev", "v1alpha1", "protectedenvironments", "default", uid="7"
     )
-    assert "sign once" not in listed(Desk(asked("shop", 1), asked("default", 2, target=setting)))
+    assert "together" not in listed(
+        Desk(asked("shop", 1), asked("default", 2, target=setting)).harmless()
+    )
 
 
 def test_the_keys_of_forty_people_need_one_signature():
@@ -224,8 +266,10 @@ def test_the_keys_of_forty_people_need_one_signature():
 
     def fits(*lines, operation="CREATE"):
         target = {"group": "kube-countersign.dev", "resource": "reviewers", "name": "dave"}
-        return fits_a_list(
-            {"spec": {"operation": operation, "target": target, "change": {"lines": lines}}}
+        return is_batchable(
+            read_request(
+                {"spec": {"operation": operation, "target": target, "change": {"lines": lines}}}
+            )
         )
 
     assert fits(registered, key)

@@ -1,9 +1,13 @@
 """`kubectl countersign show`: what a reviewer reads before they sign."""
 
+import json
+import re
+
 import pytest
+import yaml
 
 from countersign.api.types import Change, Losses, Requester, Target
-from countersign.cli.commands.show import show
+from countersign.cli.commands.show import print_documents, show
 from countersign.signatures.statement import change_lines
 from tests.support.objects import NOW, change_request
 from tests.support.signing_desk import PAYMENTS, Desk, asked
@@ -22,10 +26,12 @@ def test_all_that_a_reviewer_needs():
             "at": "2026-11-22T11:50:00Z",
             "protectedFromPeople": True,
             "use": "Running",
-            "inUse": "running, 3 of 3 pods ready",
+            "inUse": "3 of 3 pods ready",
             "madeAt": "2026-11-01T12:00:00Z",
             "madeBy": "dave",
             "secrets": ["tls"],
+            "labels": {"env": "production", "team": "billing"},
+            "objectNames": {"pods": ["web-0", "web-1"]},
         },
     )
     desk.set_status("delete-namespace-old-00000001", outcome="Rejected")
@@ -36,21 +42,28 @@ def test_all_that_a_reviewer_needs():
     facts, _, statement = desk.shown.partition("\n\n")
     assert facts.splitlines() == [
         "Delete namespace payments on prod-eu-1",
-        "Protected             also from people",
-        "In use                yes, running, 3 of 3 pods ready (seen 10 minutes ago)",
-        "Made                  21 days ago, by dave",
-        "Asked by              system:serviceaccount:agents:kiro, run by alice",
-        'Reason                "the environment is stale" (its own words)',
-        "Lost for good         load balancer payments/front",
-        "Can be brought back   until 29 November: 1 volume, 10 GiB; every object in it",
-        "Contains              pods: 3, services: 1, persistentvolumeclaims: 2",
-        "                      Secrets that its workloads name: tls",
-        "Deletes               claim payments/data, 10Gi",
-        "                      load balancer payments/front, 192.0.2.1",
-        "Asked before          1 Rejected",
-        "Signed                0 of 1",
-        "Can sign              bob, carol",
-        "State                 Pending, 24h left",
+        "Status           Pending, 0 of 1 approval, expires in 24h",
+        "Environment      default, also protected from people",
+        "Warning          Looks like production: label env=production",
+        "Usage            In use: 3 of 3 pods ready. Checked 10 minutes ago.",
+        "Created          21 days ago by dave",
+        "Deletes          10 GiB on 1 volume. Restorable until 29 November, then lost.",
+        "                 Permanently lost: load balancer payments/front.",
+        "                 3 Pods, 1 Service. Restorable until 29 November, then lost.",
+        "                 Secrets: cannot be listed.",
+        "Requester        Agent kiro, sponsored by alice",
+        'Reason           "the environment is stale" (not verified)',
+        "Resources        PersistentVolumeClaim: payments/data (10 GiB)",
+        "                 Load balancer: payments/front (192.0.2.1)",
+        "                 Pod: web-0, web-1 and 1 more (3)",
+        "                 Service: 1",
+        "                 Secret: workloads use tls (cannot be listed)",
+        "Labels           env=production",
+        "                 team=billing",
+        "Username         system:serviceaccount:agents:kiro",
+        "Other requests   1 rejected, by the same requester",
+        "Can approve      bob, carol",
+        f"Request          {PAYMENTS}",
     ]
     assert statement == f"{change_request().statement}\n"
 
@@ -69,7 +82,7 @@ def test_a_username_with_signs_that_selectors_know():
     selector = r"--field-selector=spec.requester.username=CN\=dave\,O\=a\\b"
     desk.answers["get", "changerequests.kube-countersign.dev", selector] = {"items": [earlier]}
     assert show(desk, desk.printing(), ["payments"], NOW) == 0
-    assert "Asked before    1 Rejected" in desk.shown
+    assert "Other requests   1 rejected" in desk.shown
 
 
 def test_a_change_shows_its_lines():
@@ -77,9 +90,9 @@ def test_a_change_shows_its_lines():
     target = Target("kube-countersign.dev", "v1alpha1", "reviewers", "erin")
     desk = Desk(change_request(operation="CREATE", target=target, change=change, losses=Losses()))
     show(desk, desk.printing(), ["payments"], NOW)
-    assert "Create reviewer erin on prod-eu-1" in desk.shown
-    assert 'Change         spec.usernames: absent -> ["erin@example.com"]\n' in desk.shown
-    assert "Lost for good" not in desk.shown
+    assert "Create Reviewer erin on prod-eu-1" in desk.shown
+    assert 'Changes       spec.usernames: absent -> ["erin@example.com"]\n' in desk.shown
+    assert "Deletes" not in desk.shown
 
 
 def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
@@ -94,18 +107,37 @@ def test_a_namespace_that_loses_protection_says_so_whatever_else_changes():
     show(desk, desk.printing(), ["payments"], NOW)
     facts = desk.shown.partition("\n\n")[0]
     assert "tier" not in facts
-    assert facts.splitlines()[1:3] == [
-        "Leaves         the environment payments-prod, which then no longer protects it",
-        "Left out       a part of this change, which you cannot read here: reject it, and ask for smaller changes",
+    assert facts.splitlines()[3:5] == [
+        "Warning       Removes protection: The namespace leaves ProtectedEnvironment payments-prod.",
+        "              Partly hidden: The change is too long to show in full. Reject it, and ask for smaller changes.",
     ]
+
+
+def test_a_withdrawn_request_is_not_called_expired():
+    desk = Desk(change_request())
+    document = desk.objects["changerequests", "", PAYMENTS]
+    document["metadata"]["annotations"] = {"kube-countersign.dev/withdrawn-by": "alice"}
+    desk.set_status(PAYMENTS, outcome="Expired", message="It was withdrawn by alice.")
+    show(desk, desk.printing(), [PAYMENTS], NOW)
+    assert desk.shown.splitlines()[1].split() == ["Status", "Withdrawn"]
+
+
+@pytest.mark.parametrize(("output", "parse"), [("json", json.loads), ("yaml", yaml.safe_load)])
+def test_output_is_the_object_for_one_name_and_a_list_for_several(capsys, output, parse):
+    desk = Desk(change_request(), asked("shop", 1))
+    stored = desk.objects["changerequests", "", PAYMENTS]
+    assert print_documents(desk, ["payments"], output) == 0
+    assert parse(capsys.readouterr().out) == stored
+    assert print_documents(desk, ["payments", "gone"], output) == 1
+    assert parse(capsys.readouterr().out) == {"apiVersion": "v1", "kind": "List", "items": [stored]}
 
 
 @pytest.mark.parametrize(
     "reason",
     [
-        "ok\nLost for good   nothing",
-        "ok \x1b[2K\rLost for good   nothing",
-        f"ok {'世' * 60} Lost for good nothing",
+        "ok\nDeletes   nothing",
+        "ok \x1b[2K\rDeletes   nothing",
+        f"ok {'世' * 60} Deletes nothing",
     ],
 )
 def test_a_reason_cannot_pass_for_a_fact(reason, monkeypatch):
@@ -114,8 +146,8 @@ def test_a_reason_cannot_pass_for_a_fact(reason, monkeypatch):
     desk.objects["changerequests", "", PAYMENTS]["metadata"]["annotations"] = {REASON: reason}
     show(desk, desk.typing(), [PAYMENTS], NOW)
     facts = desk.shown.partition("\n\n")[0]
-    [lost] = [line for line in facts.splitlines() if "Lost for good" in line[:20]]
+    [lost] = [line for line in facts.splitlines() if "Deletes" in line[:15]]
     assert "2 volumes" in lost
-    assert all(
-        len(line) - line.count("\x1b") * 4 + line.count("世") <= 60 for line in facts.splitlines()
-    )
+    plain = re.sub("\x1b\\[\\d+m", "", facts)
+    assert "\x1b" not in plain
+    assert max(len(line) + line.count("世") for line in plain.splitlines()) <= 60

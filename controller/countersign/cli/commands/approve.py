@@ -25,7 +25,7 @@ from countersign.presentation.change_requests import reviewer_of
 
 _APPROVE_EXAMPLES: Final = """\
   {program} approve delete-namespace-payments-3f9a1c2e
-  {program} approve 3f9a 7b01                            one signature for both; a part of each name is enough
+  {program} approve 3f9a 7b01    both with one signature; a unique part of each name is enough
   {program} approve 3f9a --key ~/.ssh/id_ed25519_sk"""
 _REJECT_EXAMPLES: Final = """\
   {program} reject 3f9a --comment "billing is live; roll the deployment back instead\""""
@@ -34,7 +34,7 @@ _REJECT_EXAMPLES: Final = """\
 def approve_command(arguments: Sequence[str]) -> int:
     return _command(
         ReviewerVerdict.APPROVE,
-        "Read change requests, and sign that they may happen.",
+        "Review change requests, and approve them with your SSH key.",
         _APPROVE_EXAMPLES,
         arguments,
     )
@@ -43,7 +43,7 @@ def approve_command(arguments: Sequence[str]) -> int:
 def reject_command(arguments: Sequence[str]) -> int:
     return _command(
         ReviewerVerdict.REJECT,
-        "Sign that changes must not happen. One rejection ends a request.",
+        "Reject change requests with your SSH key. One rejection ends a request.",
         _REJECT_EXAMPLES,
         arguments,
     )
@@ -54,10 +54,10 @@ def _command(
 ) -> int:
     parser = command_parser(verdict.lower(), description, examples)
     parser.add_argument(
-        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+        "names", nargs="+", metavar="NAME", help="a change request, or a unique part of its name"
     )
     parser.add_argument(
-        "--comment", default="", metavar="TEXT", help="why; the agent can read it, too"
+        "--comment", default="", metavar="TEXT", help="your reason, which the agent can read"
     )
     parser.add_argument("--key", type=Path, metavar="FILE", help="sign with this SSH key")
     options = parser.parse_args(arguments)
@@ -100,14 +100,14 @@ def sign_all(
     reviewer = reviewer_of(username, reviewers)
     if not reviewer:
         raise CountersignError(
-            f"To the API server you are {username}, and no Reviewer has this username. Only registered people sign.\n"
-            "A platform engineer can register you, with this username and the line of your public key (~/.ssh/id_ed25519.pub)."
+            f"You are authenticated as {username}, and no Reviewer has this username. Only registered reviewers can {verdict.lower()} requests.\n"
+            "Ask a platform engineer to register you. They need this username and your SSH public key (~/.ssh/id_ed25519.pub)."
         )
     usable = _registered(own.keys, keys_for(verdict, reviewer), now)
     if key and not usable:
         raise NoKeyError(
-            f"The key {key} does not count for {name_of(reviewer)}. Registered: {listed(reviewer, verdict)}.\n"
-            "Leave out --key to sign with a registered key. A platform engineer can register another."
+            f"The key {key} is not registered for Reviewer {name_of(reviewer)}, or has expired. Registered keys: {listed(reviewer, verdict)}.\n"
+            "Omit --key to use a registered key. A platform engineer can register another."
         )
     signing = Signing(
         verdict, cluster, terminal, now, reviewer, OwnKeys(usable, own.unread), comment, patience

@@ -1,40 +1,34 @@
-"""`kubectl countersign`: lists the change requests that wait for signatures.
+"""`kubectl countersign`: lists the pending change requests.
 
-Those that this person can sign come first.
+Those that this reviewer can approve come first.
 """
 
 import time
 from collections.abc import Sequence
 from datetime import datetime
-from textwrap import shorten
 from typing import Final
 
-from countersign.api.outcomes import Use
 from countersign.cli.arguments import command_parser, flags_of, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, at_once, username_of
-from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, approving
-from countersign.cli.terminal import Part, Terminal, bold, red, write_document, yellow
+from countersign.cli.layout import print_facts, print_table, print_text
+from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_command
+from countersign.cli.terminal import Terminal, write_document, yellow
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, name_of
-from countersign.presentation.change_requests import (
-    asker_of,
-    can_confirm,
-    can_sign,
-    deletes,
-    is_stop,
-    latest_rounds,
-    reviewer_of,
-    signed_of,
-    signers_of,
-    time_left,
-    together,
-)
-from countersign.presentation.facts import use_in_a_word
-from countersign.presentation.recoverability import BACK, LOST, Fate, fate_of
-from countersign.presentation.severity import gravest_first, rank, use_of
+from countersign.kube.document import items, name_of
+from countersign.presentation.batches import group_into_batches
+from countersign.presentation.change_requests import reviewer_of, select_latest_rounds
+from countersign.presentation.contents import may_hold_only_secrets
+from countersign.presentation.details import format_time_left
+from countersign.presentation.facts import REASON, REQUESTER, label_usage, quote_reason
+from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.severity import requires_typed_name, sort_by_severity
+from countersign.presentation.summary import abbreviate_effect, list_flags
+from countersign.presentation.text import Fact, Line, Strong, truncate
 
 _PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
-_WIDEST: Final = 36
+_COLUMNS: Final = ("Name", "Warning", "Usage", "Deletes", REQUESTER, REASON, "Approvals", "Expires")
+_MAX_REASON_LENGTH: Final = 100
+_NONE: Final = ("-",)
 _SECONDS: Final = 2.0
 _REFUSALS: Final = 5
 """So many in a row end the watching.
@@ -43,13 +37,15 @@ An API server that has just started refuses some requests that it soon allows.
 """
 
 _EXAMPLES: Final = """\
-  {program}           what waits for you, and what waits for others
-  {program} -w        the same, live
-  {program} -o name   for scripts, as kubectl prints it"""
+  {program}           pending requests, beginning with those that you can approve
+  {program} -w        watch for changes
+  {program} -o name   only their names, for scripts"""
 
 
 def list_command(arguments: Sequence[str]) -> int:
-    parser = command_parser("", "List the change requests that wait for signatures.", _EXAMPLES)
+    parser = command_parser(
+        "", "List the change requests that are waiting for approval.", _EXAMPLES
+    )
     how = parser.add_mutually_exclusive_group()
     how.add_argument(
         "-w", "--watch", action="store_true", help="keep the list up to date until Ctrl-C"
@@ -74,11 +70,11 @@ def list_command(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _pending(cluster: Cluster) -> Sequence[JsonObject]:
-    return list(latest_rounds(items(cluster.read(*_PENDING), "items")).values())
+def _pending(cluster: Cluster) -> Sequence[RequestView]:
+    return select_latest_rounds(map(read_request, items(cluster.read(*_PENDING), "items")))
 
 
-def _next(cluster: Cluster, terminal: Terminal) -> Sequence[JsonObject]:
+def _next(cluster: Cluster, terminal: Terminal) -> Sequence[RequestView]:
     """After a pause, what waits then.
 
     Outlasts an outage. Raises KubectlError where trying again is of no use.
@@ -94,7 +90,7 @@ def _next(cluster: Cluster, terminal: Terminal) -> Sequence[JsonObject]:
                 raise
             if told != str(error):
                 told = str(error)
-                terminal.say(yellow(f"\nThis goes on trying: {told}"))
+                terminal.say(yellow(f"\nRetrying: {told}"))
 
 
 def _me(cluster: Cluster) -> str:
@@ -113,7 +109,7 @@ def _me(cluster: Cluster) -> str:
 
 
 def show_pending(
-    pending: Sequence[JsonObject],
+    pending: Sequence[RequestView],
     me: str,
     terminal: Terminal,
     now: datetime,
@@ -122,59 +118,75 @@ def show_pending(
     """`me`: the name of the Reviewer who looks, or "". `flags`: kubectl's own, which the commands
     to copy need as well.
     """
-    own = [request for request in pending if can_confirm(me, request)]
-    mine: list[JsonObject] = []
-    others: list[JsonObject] = []
-    for request in gravest_first(pending, now):
-        if request not in own:
-            (mine if can_sign(me, request) and me not in signers_of(request) else others).append(
-                request
-            )
+    ordered = sort_by_severity(pending, now)
+    own = [request for request in ordered if request.awaits_confirmation_by(me)]
+    rest = [request for request in ordered if not request.awaits_confirmation_by(me)]
+    mine = [request for request in rest if request.awaits_approval_by(me)]
+    others = [request for request in rest if not request.awaits_approval_by(me)]
     if own:
-        terminal.say(bold(f"Asked with your login, {me}, and waiting for your touch:"))
-        _table(own, terminal, now)
-        terminal.say(
-            f"\nIf you asked for this, read it and touch your key: {approving(own, 'confirm', flags)}"
-        )
+        _print_section(f"Requested with your credentials, {me}:", own, terminal, now)
+        hint = "If you requested this, confirm it with your hardware key:"
+        _print_hint(hint, format_command(own, "confirm", flags), terminal)
     if mine:
-        terminal.say(bold("\n" * bool(own) + f"Waiting for you, {me}:"))
-        pieces = sorted(
-            together(mine), key=lambda piece: min(rank(request, now) for request in piece)
-        )
-        for piece in pieces:
-            _table(piece, terminal, now)
-            terminal.say(
-                f"\nRead these {len(piece)}, and sign once for all: {approving(piece, flags=flags)}\n"
-            )
-        told = {name_of(request) for piece in pieces for request in piece}
-        if rest := [request for request in mine if name_of(request) not in told]:
-            _table(rest, terminal, now)
-            terminal.say(f"\nRead and sign it: {approving(rest[:1], flags=flags)}")
+        if own:
+            terminal.say()
+        _print_section(f"Waiting for you, {me}:", mine, terminal, now)
+        hint = "To review it:" if len(mine) == 1 else "To review the first:"
+        _print_hint(hint, format_command(mine[:1], flags=flags), terminal)
+        for batch in _suggest_batches(mine, now):
+            hint = f"To review {len(batch)} requests with the same reason and no warning together:"
+            _print_hint(hint, format_command(batch, flags=flags), terminal)
     if others:
-        terminal.say(
-            bold(
-                "\nWaiting for others:" if mine or own else "Waiting for signatures, not for yours:"
-            )
-        )
-        _table(others, terminal, now)
+        if own or mine:
+            terminal.say()
+        _print_section("Waiting for other reviewers:", others, terminal, now)
     if not pending:
-        terminal.say("Nothing waits for signatures.")
+        terminal.say("No change requests are waiting for approval.")
 
 
-def _table(requests: Sequence[JsonObject], terminal: Terminal, now: datetime) -> None:
-    titles = ("NAME", "IN USE", LOST.upper(), BACK.upper(), "ASKED BY", "SIGNED", "TIME LEFT")
-    terminal.table(titles, [_row(request, now) for request in gravest_first(requests, now)])
+def _suggest_batches(requests: Sequence[RequestView], now: datetime) -> list[list[RequestView]]:
+    """A command to copy invites approval, so it only names requests that are alike and harmless."""
+    by_reason: dict[str, list[RequestView]] = {}
+    for request in requests:
+        if not requires_typed_name(request, now) and not may_hold_only_secrets(request):
+            by_reason.setdefault(request.reason, []).append(request)
+    return [batch for alike in by_reason.values() for batch in group_into_batches(alike)]
 
 
-def _row(request: JsonObject, now: datetime) -> Sequence[Part]:
-    fate = fate_of(request, now) or Fate()
-    use = use_in_a_word(request) if deletes(request) or is_stop(request) else "-"
-    return (
-        name_of(request),
-        use if use_of(request) is Use.UNUSED else red(use),
-        red(shorten("; ".join(fate.lost), _WIDEST, placeholder=" ...")) if fate.lost else "-",
-        fate.when or "-",
-        asker_of(request),
-        signed_of(request),
-        time_left(request, now),
-    )
+def _print_hint(hint: str, command: str, terminal: Terminal) -> None:
+    """The command is never wrapped, so that it can be copied."""
+    terminal.say()
+    print_text(terminal, hint)
+    terminal.say(f"  {command}")
+
+
+def _print_section(
+    title: str, requests: Sequence[RequestView], terminal: Terminal, now: datetime
+) -> None:
+    """A table without its empty columns; where that is too wide, one block for each request."""
+    print_text(terminal, Strong(title))
+    rows = [dict(zip(_COLUMNS, _list_cells(each, now), strict=True)) for each in requests]
+    columns = [name for name in _COLUMNS if name == REASON or any(row[name] for row in rows)]
+    table = [[row[name] or _NONE for name in columns] for row in rows]
+    if print_table(terminal, [name.upper() for name in columns], table, columns.index(REASON)):
+        return
+    for request, row in zip(requests, rows, strict=True):
+        terminal.say()
+        print_text(terminal, Strong(request.name))
+        row["Approvals"] += (", expires in ", *row.pop("Expires"))
+        facts = [Fact(name, [cell]) for name, cell in row.items() if cell and name != "Name"]
+        print_facts(terminal, facts, indent=2)
+
+
+def _list_cells(request: RequestView, now: datetime) -> list[Line]:
+    cells: list[Line] = [
+        (request.name,),
+        tuple(part for flag in list_flags(request, now) for part in (", ", flag))[1:],
+        (label_usage(request),),
+        abbreviate_effect(request, now),
+        (request.requester.short_name,),
+        (truncate(quote_reason(request), _MAX_REASON_LENGTH),),
+        (f"{request.approved} of {request.required}",),
+        (format_time_left(request, now),),
+    ]
+    return [cell if any(cell) else () for cell in cells]

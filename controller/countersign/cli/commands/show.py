@@ -1,94 +1,114 @@
-"""`kubectl countersign show`: describes a change request, in the order in which a reviewer needs
-the facts.
+"""`kubectl countersign show`: describes change requests, with the same facts in the same order as
+the web UI.
 """
 
 import re
-from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
 from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, list_all
+from countersign.cli.layout import print_facts, print_text
+from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.request_names import CHANGE_REQUESTS, each_by_itself, find
-from countersign.cli.terminal import Part, Terminal, bold, red
+from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, name_of, text
-from countersign.presentation.facts import (
-    Fact,
-    deciding,
-    details,
-    facts_of_all,
-    lost_with_each,
-    rows_of,
-    title_of,
-    title_of_all,
-)
+from countersign.kube.document import JsonObject
+from countersign.presentation.batches import BatchRow, describe_batch
+from countersign.presentation.contents import list_resource_rows
+from countersign.presentation.details import describe_status, list_details
+from countersign.presentation.facts import describe_environments, list_key_facts
+from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.text import Fact, Strong, make_fact
+from countersign.presentation.titles import format_title_with_cluster
 
 _EXAMPLES: Final = """\
   {program} show delete-namespace-payments-3f9a1c2e
-  {program} show 3f9a                                 a part of the name is enough"""
+  {program} show 3f9a            a unique part of the name is enough
+  {program} show 3f9a -o yaml    the ChangeRequest itself"""
 
 
 def show_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
-        "show",
-        "Show what a change request is about, and the statement that reviewers sign.",
-        _EXAMPLES,
+        "show", "Describe a change request, and print the statement that reviewers sign.", _EXAMPLES
     )
     parser.add_argument(
-        "names", nargs="+", metavar="NAME", help="a change request, or a part of its name"
+        "names", nargs="+", metavar="NAME", help="a change request, or a unique part of its name"
     )
+    add_output_flag(parser, "the ChangeRequest")
     options = parser.parse_args(arguments)
+    if options.output:
+        return print_documents(kubectl_of(options), options.names, options.output)
     return show(kubectl_of(options), Terminal(), options.names, SystemClock().now())
 
 
-def show(cluster: Cluster, terminal: Terminal, names: Sequence[str], now: datetime) -> int:
-    def one(request: JsonObject) -> int:
-        username = re.sub(
-            r"[\\,=]", r"\\\g<0>", text(request, "spec", "requester", "username")
-        )  # as in AWS and LDAP, and special to selectors
-        asked = f"--field-selector=spec.requester.username={username}"
-        before = [
-            each
-            for each in list_all(cluster, CHANGE_REQUESTS, asked)
-            if name_of(each) != name_of(request)
-        ]
-        outcomes = Counter(text(each, "status", "outcome") for each in before)
-        describe(
-            request,
-            terminal,
-            now,
-            before=", ".join(f"{count} {outcome}" for outcome, count in outcomes.items())
-            or "nothing",
-        )
-        terminal.say(f"\n{text(request, 'spec', 'statement')}")
+def print_documents(cluster: Cluster, names: Sequence[str], output_format: str) -> int:
+    """As `kubectl get` does, print the object for one name, and a List for several."""
+    documents: list[JsonObject] = []
+
+    def collect(document: JsonObject) -> int:
+        documents.append(document)
         return 0
 
-    return each_by_itself(find(cluster, names), one)
+    status = each_by_itself(find(cluster, names), collect)
+    if len(names) > 1:
+        print_document({"apiVersion": "v1", "kind": "List", "items": documents}, output_format)
+    elif documents:
+        print_document(documents[0], output_format)
+    return status
 
 
-def describe(request: JsonObject, terminal: Terminal, now: datetime, before: str = "") -> None:
-    """`before`: the requester's other requests, in words."""
-    terminal.say(bold(title_of(request)))
-    terminal.facts(map(_row, [*deciding(request, now), *details(request, now, before)]))
-
-
-def describe_all(requests: Sequence[JsonObject], terminal: Terminal, now: datetime) -> None:
-    terminal.say(bold(title_of_all(requests)))
-    terminal.facts(
-        (
-            f"{place}.",
-            [
-                f"{row.what}: {'; '.join(row.notes)}" if row.notes else row.what,
-                *map(red, row.warnings),
-            ],
+def show(cluster: Cluster, terminal: Terminal, names: Sequence[str], now: datetime) -> int:
+    def show_one(document: JsonObject) -> int:
+        request = read_request(document)
+        # Usernames from AWS and LDAP contain characters that are special in selectors.
+        username = re.sub(r"[\\,=]", r"\\\g<0>", request.requester.username)
+        selector = f"--field-selector=spec.requester.username={username}"
+        others = map(read_request, list_all(cluster, CHANGE_REQUESTS, selector))
+        print_request(
+            request, terminal, now, [each.state for each in others if each.name != request.name]
         )
-        for place, row in enumerate(rows_of(requests, now), 1)
+        terminal.say(f"\n{request.statement}")
+        return 0
+
+    return each_by_itself(find(cluster, names), show_one)
+
+
+def print_request(
+    request: RequestView, terminal: Terminal, now: datetime, other_states: Sequence[str] = ()
+) -> None:
+    print_text(terminal, Strong(format_title_with_cluster(request)))
+    print_facts(
+        terminal,
+        [
+            describe_status(request, now),
+            describe_environments(request),
+            *list_key_facts(request, now),
+            _describe_resources(request),
+            *list_details(request, other_states, now),
+        ],
     )
-    terminal.facts(map(_row, [lost_with_each(requests, now), *facts_of_all(requests, now)]))
 
 
-def _row(fact: Fact) -> tuple[str, Sequence[Part]]:
-    lines = [f"{fact.when}: {line}" if fact.when else line for line in fact.lines]
-    return fact.title, [red(line) if fact.grave else line for line in lines]
+def print_batch(requests: Sequence[RequestView], terminal: Terminal, now: datetime) -> None:
+    batch = describe_batch(requests, now)
+    print_text(terminal, Strong(f"{batch.title} on {requests[0].cluster}"))
+    print_facts(terminal, [number_row(place, row) for place, row in enumerate(batch.rows, 1)])
+    print_facts(terminal, batch.shared)
+
+
+def number_row(place: int, row: BatchRow) -> Fact:
+    return Fact(f"{place}.", [(Strong(row.title),), *row.lines])
+
+
+def _describe_resources(request: RequestView) -> Fact:
+    """A single row would only repeat the key facts."""
+    rows = list_resource_rows(request)
+    lines = [
+        f"{row.kind}: {row.names} ({row.amount})"
+        if row.names and row.amount
+        else f"{row.kind}: {row.names or row.amount}"
+        for row in rows
+    ]
+    return make_fact("Resources", *(lines if rows[1:] else ()))

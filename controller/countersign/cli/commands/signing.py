@@ -10,13 +10,19 @@ from typing import Final, NamedTuple
 
 from countersign.api.names import GROUP, MOST_AT_ONCE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.cli.commands.show import describe, describe_all
+from countersign.cli.commands.show import number_row, print_batch, print_request
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
+from countersign.cli.layout import print_facts, print_text
 from countersign.cli.program_name import program
-from countersign.cli.request_names import CHANGE_REQUESTS, NoKeyError, approving, each_by_itself
+from countersign.cli.request_names import (
+    CHANGE_REQUESTS,
+    NoKeyError,
+    each_by_itself,
+    format_command,
+)
 from countersign.cli.ssh import OwnKeys, sign
-from countersign.cli.terminal import NoTerminalError, Terminal, complain, green, red, yellow
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
+from countersign.cli.terminal import NoTerminalError, Terminal, complain, yellow
+from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
 from countersign.presentation.approvals import (
     approval_of,
@@ -24,17 +30,17 @@ from countersign.presentation.approvals import (
     under_another_name,
     why_refused,
 )
-from countersign.presentation.change_requests import (
-    can_confirm,
-    can_sign,
-    fits_a_list,
-    in_short,
-    message_of,
-    missing_of,
-    signers_of,
+from countersign.presentation.batches import describe_batch, is_batchable
+from countersign.presentation.change_requests import in_short
+from countersign.presentation.details import format_status_message
+from countersign.presentation.production import find_production_signs
+from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.severity import (
+    list_accepted_names,
+    rank_severity,
+    requires_typed_name,
 )
-from countersign.presentation.facts import rows_of
-from countersign.presentation.severity import names_to_type, needs_name, rank
+from countersign.presentation.text import Success
 
 _POLL_SECONDS: Final = 0.2
 _AT_ONCE: Final = 8  # each takes a kubectl of its own
@@ -44,12 +50,17 @@ _DONE: Final = {
     ReviewerVerdict.CONFIRM: (Outcome.APPROVED, Outcome.EXECUTED),
 }
 """For each verdict, the outcomes after which nobody needs to sign it any more."""
+_PARTICIPLES: Final = {
+    ReviewerVerdict.APPROVE: "approved",
+    ReviewerVerdict.REJECT: "rejected",
+    ReviewerVerdict.CONFIRM: "confirmed",
+}
 
 
 class _Asked(NamedTuple):
     """A change request that this person can sign, and its statement."""
 
-    request: JsonObject
+    request: RequestView
     statement: str
 
 
@@ -64,6 +75,10 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
     own: OwnKeys
     comment: str
     patience: float
+
+    @property
+    def _participle(self) -> str:
+        return _PARTICIPLES[self.verdict]
 
     def all_of(self, found: Iterable[JsonObject | CountersignError]) -> int:
         """First report the requests that this person cannot sign.
@@ -80,27 +95,30 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             return 0
 
         worst = each_by_itself(found, choose)
-        asked.sort(key=lambda each: rank(each.request, self.now))
+        asked.sort(key=lambda each: rank_severity(each.request, self.now))
         return max(worst, each_by_itself(_pieces(asked), self._sign))
 
-    def _open(self, request: JsonObject) -> _Asked | int:
+    def _open(self, document: JsonObject) -> _Asked | int:
         """1. It is open.  2. This person can sign it.  3. The statement says what the fields say.
 
         An exit status if nobody has to sign it.
         """
-        name, me = name_of(request), name_of(self.reviewer)
-        outcome, message = text(request, "status", "outcome"), text(request, "status", "message")
-        if self.verdict is ReviewerVerdict.APPROVE and me in signers_of(request):  # 1
+        request, me = read_request(document), name_of(self.reviewer)
+        name, outcome, message = request.name, request.outcome, request.message
+        if self.verdict is ReviewerVerdict.APPROVE and me in request.approvers:  # 1
             self._tell([name], [request])
             return 0
         if outcome in _DONE[self.verdict]:
-            self.terminal.say(f"{name} does not need your signature any more. {message}")
+            print_text(self.terminal, f"{name} no longer needs your review. {message}")
             return 0
-        if outcome not in ("", Outcome.PENDING, Outcome.APPROVED):
-            self.terminal.say(f"{name} has ended, and cannot be signed. {message}")
+        if outcome not in (Outcome.PENDING, Outcome.APPROVED):
+            print_text(
+                self.terminal,
+                f"{name} can no longer be {self._participle}: its state is {request.state}. {message}",
+            )
             return 1
         self._check_person(request)  # 2
-        return _Asked(request, statement_of(request))  # 3
+        return _Asked(request, statement_of(document))  # 3
 
     def _sign(self, shown: Sequence[_Asked]) -> int:
         """1. The person has read it, and agrees.  2. They sign once.  3. Each request gets its
@@ -108,29 +126,27 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
         """
         requests = [each.request for each in shown]
         if len(shown) == 1:
-            describe(requests[0], self.terminal, self.now)
+            print_request(requests[0], self.terminal, self.now)
         else:
-            describe_all(requests, self.terminal, self.now)
+            print_batch(requests, self.terminal, self.now)
         # 1.
         names = [
-            name_of(each)
+            each.name
             for each in (
                 self._agreed(requests) if self.verdict is ReviewerVerdict.APPROVE else requests
             )
         ]
         if not names:
-            self.terminal.say("Nothing was signed.")
+            self.terminal.say("Nothing was approved.")
             return 1
-        asked = [each for each in shown if name_of(each.request) in names]
+        asked = [each for each in shown if each.request.name in names]
         comment = self.comment
         if self.verdict is ReviewerVerdict.REJECT and not comment:
             try:
-                comment = self.terminal.ask(
-                    "Why, and what should happen instead? The agent reads it: "
-                )
+                comment = self.terminal.ask("Why do you reject it? The agent reads it: ")
             except NoTerminalError as error:
                 raise NoTerminalError(
-                    f"{error}\nIn scripts, say why with --comment TEXT."
+                    f"{error}\nIn a script, give the reason with --comment TEXT."
                 ) from None
         key = self.own.keys[0]
         if key.is_hardware:
@@ -143,86 +159,86 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             from countersign.signatures.statement_list import line_of, render_list  # noqa: PLC0415  # loaded by now
 
             lines = [
-                line_of(name_of(request), statement.encode("ascii")) for request, statement in asked
+                line_of(request.name, statement.encode("ascii")) for request, statement in asked
             ]
             signature = sign(render_list(lines), f"{verdict}-list@{GROUP}", key)  # 2
         taken = self._send_all(names, comment, signature, lines)  # 3
         if len(taken) < len(shown):
-            self.terminal.say(f"Signed {len(taken)} of {len(shown)}.")
+            self.terminal.say(f"You {self._participle} {len(taken)} of {len(shown)} requests.")
         self._tell(taken, self._counted(taken))  # 4
         return int(len(taken) < len(shown))
 
-    def _check_person(self, request: JsonObject) -> None:
+    def _check_person(self, request: RequestView) -> None:
         """Raises CountersignError early, before anybody types anything.
 
         The webhook checks all of it again.
         """
-        me, able = name_of(self.reviewer), items(request, "status", "eligibleReviewers")
+        me, eligible = name_of(self.reviewer), request.eligible_reviewers
         if self.verdict is ReviewerVerdict.CONFIRM:
             check_own(me, request)
-        elif "eligibleReviewers" in mapping(request, "status") and not can_sign(me, request):
+        elif eligible is not None and not request.is_eligible(me):
             raise CountersignError(
-                f"{me} cannot sign {name_of(request)}. Who can: {in_short(able) or 'nobody yet'}.\n"
-                "The person who runs the agent or asked for the change cannot sign. A second person has to."
+                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {in_short(eligible) or 'none is registered yet'}.\n"
+                "The requester and the agent's sponsors are never eligible, and an environment may require a team."
             )
         if not self.own.keys:
             raise NoKeyError(
-                f"No key on this machine counts for {me}. Registered: {listed(self.reviewer, self.verdict)}.\n"
+                f"No key on this machine is registered for Reviewer {me}. Registered keys: {listed(self.reviewer, self.verdict)}.\n"
                 "Choose a key with --key FILE, or set SSH_AUTH_SOCK to the ssh-agent that has it. A platform engineer can register another."
                 + "".join(f"\n{fault}" for fault in self.own.unread)
                 + (
-                    f"\nOr let somebody else sign: {approving([request])}"
+                    f"\nOr ask another reviewer to run: {format_command([request])}"
                     if self.verdict is ReviewerVerdict.CONFIRM
                     else ""
                 )
             )
 
-    def _agreed(self, requests: Sequence[JsonObject]) -> Sequence[JsonObject]:
+    def _agreed(self, requests: Sequence[RequestView]) -> Sequence[RequestView]:
         """Those that the person wants to sign.
 
         Among several, each grave one asks for its name as it would alone.
         """
         if len(requests) == 1:
-            if needs_name(requests[0], self.now):
-                return requests if self._types_name(requests[0], "To sign") else ()
+            if requires_typed_name(requests[0], self.now):
+                return requests if self._types_name(requests[0], "To approve") else ()
             return (
                 requests
-                if self.terminal.ask("Sign it? [y/N] ").lower()
-                in ("y", "yes", *names_to_type(requests[0]))
+                if self.terminal.ask("Approve it? [y/N] ").lower()
+                in ("y", "yes", *list_accepted_names(requests[0]))
                 else ()
             )
         named, rest = [], []
-        for place, row in enumerate(rows_of(requests, self.now), 1):
-            if not needs_name(row.request, self.now):
+        for place, row in enumerate(describe_batch(requests, self.now).rows, 1):
+            if not requires_typed_name(row.request, self.now):
                 rest.append(row.request)
                 continue
             self.terminal.say()
             # The list may have left the screen.
-            self.terminal.facts([(f"{place}.", [row.what, *map(red, row.warnings)])])
-            if self._types_name(row.request, "Enter leaves it out. To sign"):
+            print_facts(self.terminal, [number_row(place, row)])
+            if self._types_name(row.request, "Press Enter to skip it. To approve"):
                 named.append(row.request)
         if not rest:
             return named
         chosen = [*named, *rest]
         which = (
-            "all of them"
+            f"all {len(chosen)} requests"
             if len(chosen) == len(requests)
-            else f"the {len(chosen)} that you did not leave out"
+            else f"the {len(chosen)} that you did not skip"
         )
         return (
             chosen
-            if self.terminal.ask(f"Sign for {which}? [y/N] ").lower()
+            if self.terminal.ask(f"Approve {which}? [y/N] ").lower()
             in ("y", "yes", str(len(chosen)))
             else ()
         )
 
-    def _types_name(self, request: JsonObject, beginning: str) -> bool:
+    def _types_name(self, request: RequestView, beginning: str) -> bool:
         typed = self.terminal.ask(f"{beginning}, type the name of the target: ")
-        if typed and typed not in names_to_type(request):
+        if typed and typed not in list_accepted_names(request):
             self.terminal.say(
-                yellow("That is not the target's name. Is this the target that you mean?")
+                yellow("That is not the target's name. Check that this is the target you mean.")
             )
-        return typed in names_to_type(request)
+        return typed in list_accepted_names(request)
 
     def _send_all(
         self, names: Sequence[str], comment: str, signature: str, lines: Sequence[str]
@@ -259,7 +275,7 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
                 raise
             self.cluster.write("create", under_another_name(approval))
 
-    def _counted(self, names: Sequence[str]) -> Sequence[JsonObject]:
+    def _counted(self, names: Sequence[str]) -> Sequence[RequestView]:
         """The change requests for which the operator has counted the signature.
 
         Waits for all of them, but at most `patience` seconds.
@@ -269,41 +285,37 @@ class Signing(NamedTuple):  # dataclasses would take 20 ms to load
             found: JsonObject = self.cluster.read("get", CHANGE_REQUESTS, *names)
             counted = [
                 request
-                for request in (items(found, "items") if len(names) > 1 else [found])
-                if text(request, "status", "outcome") in _DONE[self.verdict]
-                or name_of(self.reviewer) in signers_of(request)
+                for request in map(
+                    read_request, items(found, "items") if len(names) > 1 else [found]
+                )
+                if request.outcome in _DONE[self.verdict]
+                or name_of(self.reviewer) in request.approvers
             ]
             if len(counted) == len(names) or time.monotonic() >= end:
                 return counted
             time.sleep(_POLL_SECONDS)
 
-    def _tell(self, names: Sequence[str], counted: Sequence[JsonObject]) -> None:
+    def _tell(self, names: Sequence[str], counted: Sequence[RequestView]) -> None:
         """Say what the signature has changed. `names`: all requests that were signed."""
-        waiting = [
-            request for request in counted if text(request, "status", "outcome") == Outcome.PENDING
-        ]
-        decided = {
-            text(request, "status", "outcome"): request
-            for request in counted
-            if request not in waiting
-        }
+        recorded = Success(f"You {self._participle} {'it' if len(names) == 1 else 'them'}.")
+        waiting = [request for request in counted if request.outcome == Outcome.PENDING]
+        decided = {request.outcome: request for request in counted if request not in waiting}
         for request in decided.values():  # of those with one outcome the messages differ in seconds
-            self.terminal.say(green(text(request, "status", "message")))
+            print_text(self.terminal, Success(request.message))
         if waiting:
             others = (
-                in_short(missing_of(waiting[0]), between=" or ")
-                or "nobody yet: register another reviewer"
+                in_short(waiting[0].remaining_reviewers, between=" or ")
+                or "another reviewer (none is registered yet)"
             )
-            self.terminal.say(
-                yellow("Signed."),
-                f" {message_of(waiting[0])}\nWho else can sign: {others}. Send them this line:",
-            )
-            self.terminal.say(f"  {approving(waiting)}")
+            print_text(self.terminal, recorded, f" {format_status_message(waiting[0])}")
+            print_text(self.terminal, f"Ask {others} to run:")
+            self.terminal.say(f"  {format_command(waiting)}")
         if len(counted) < len(names):
             rest = "it" if len(names) == 1 else f"{len(names) - len(counted)} of {len(names)}"
-            self.terminal.say(
-                yellow("Signed."),
-                f" The operator has not counted {rest} yet. Look again with: {program()}",
+            print_text(
+                self.terminal,
+                recorded,
+                f" The operator has not counted {rest} yet. Check again with: {program()}",
             )
 
 
@@ -314,11 +326,11 @@ def _for_people(error: KubectlError) -> CountersignError:
     """
     if 'unknown field "spec.statements"' in error.answer:
         return CountersignError(
-            "This cluster has an older Countersign, which does not accept one signature for several requests. Sign each request alone."
+            "This cluster has an older Countersign, which does not accept one signature for several requests. Review each request separately."
         )
     if error.not_permitted:
         return CountersignError(
-            "Your login may not send signatures. Ask your platform team for the ClusterRole countersign-reviewer."
+            "You do not have permission to create Approvals. Ask your platform team for the ClusterRole countersign-reviewer."
         )
     is_raw = any(
         words in error.answer
@@ -333,21 +345,23 @@ def _for_people(error: KubectlError) -> CountersignError:
     return CountersignError(why_refused(error.answer)) if is_raw else error
 
 
-def check_own(me: str, request: JsonObject) -> None:
+def check_own(me: str, request: RequestView) -> None:
     """Raises CountersignError if this person cannot confirm it, as far as the status says."""
-    if "eligibleReviewers" in mapping(request, "status") and not can_confirm(me, request):
-        able = in_short(items(request, "status", "eligibleReviewers"))
+    if request.eligible_reviewers is not None and not request.awaits_confirmation_by(me):
+        able = in_short(request.eligible_reviewers)
         raise CountersignError(
-            f"You cannot confirm {name_of(request)} by a touch. Other people have to sign it: {able or 'nobody yet'}."
+            f"You cannot confirm {request.name} yourself. Ask a reviewer to approve it: {able or 'none is registered yet'}."
         )
 
 
 def _pieces(asked: Sequence[_Asked]) -> Iterator[Sequence[_Asked]]:
-    """The groups of requests that the person reads and signs at once."""
-    together = [each for each in asked if fits_a_list(each.request)]
+    """The groups of requests that the person reads and signs at once. Production comes first."""
+    yield from ([each] for each in asked if find_production_signs(each.request))
+    rest = [each for each in asked if not find_production_signs(each.request)]
+    together = [each for each in rest if is_batchable(each.request)]
     for start in range(0, len(together), MOST_AT_ONCE):
         yield together[start : start + MOST_AT_ONCE]
-    yield from ([each] for each in asked if not fits_a_list(each.request))
+    yield from ([each] for each in rest if not is_batchable(each.request))
 
 
 def keys_for(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:

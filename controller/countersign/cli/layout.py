@@ -1,0 +1,110 @@
+"""Prints facts and tables so that they fit the terminal's width. Into a pipe, nothing is wrapped."""
+
+import re
+import unicodedata
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from countersign.cli.terminal import Part, Terminal, bold, dim, green, red
+from countersign.presentation.printable import printable
+from countersign.presentation.text import Alert, Fact, Line, Muted, Strong, Success
+
+_GAP: Final = 3
+_COLUMN_GAP: Final = 2
+_MIN_TEXT_WIDTH: Final = 20
+_MIN_FLEXIBLE_WIDTH: Final = 16
+_ELLIPSIS: Final = "..."
+
+
+def print_text(terminal: Terminal, *parts: str, indent: int = 0) -> None:
+    for line in _wrap(terminal, parts, indent):
+        terminal.say(" " * indent, *map(_style, line))
+
+
+def print_facts(terminal: Terminal, facts: Iterable[Fact], indent: int = 0) -> None:
+    """Lines wrap inside their column, so that the requester's text cannot pass for another fact."""
+    shown = [fact for fact in facts if fact.lines]
+    column = max((len(fact.title) for fact in shown), default=0) + _GAP
+    for fact in shown:
+        lines = [each for line in fact.lines for each in _wrap(terminal, line, indent + column)]
+        for place, line in enumerate(lines):
+            title = fact.title if place == 0 else ""
+            terminal.say(" " * indent, dim(title.ljust(column)), *map(_style, line))
+
+
+def print_table(
+    terminal: Terminal, titles: Sequence[str], rows: Sequence[Sequence[Line]], flexible: int
+) -> bool:
+    """Print a table like kubectl's, truncating only the column `flexible`.
+
+    Prints nothing and returns False if the terminal is too narrow for the other columns.
+    """
+    table: list[list[Line]] = [
+        [(title,) for title in titles],
+        *([_clean(cell) for cell in row] for row in rows),
+    ]
+    widths = [max(_measure("".join(row[place])) for row in table) for place in range(len(titles))]
+    if terminal.is_tty:
+        room = terminal.width - sum(widths) + widths[flexible] - _COLUMN_GAP * (len(titles) - 1)
+        if room < min(widths[flexible], _MIN_FLEXIBLE_WIDTH):
+            return False
+        widths[flexible] = min(widths[flexible], room)
+    for row in table:
+        parts: list[Part] = []
+        for cell, width in zip(row, widths, strict=True):
+            fitting = cell if _measure("".join(cell)) <= width else (_cut("".join(cell), width),)
+            padding = width - _measure("".join(fitting)) + _COLUMN_GAP
+            parts += [*map(_style, fitting), " " * padding]
+        terminal.say(*parts[:-1])
+    return True
+
+
+def _style(part: str) -> Part:
+    style = {Alert: red, Success: green, Strong: bold, Muted: dim}.get(type(part))
+    return style(str(part)) if style else str(part)
+
+
+def _clean(line: Line) -> Line:
+    """Without line breaks and control characters."""
+    return tuple(type(part)(printable(re.sub(r"\s+", " ", part))) for part in line if part)
+
+
+def _measure(text: str) -> int:
+    """The number of columns. East Asian characters take two."""
+    if text.isascii():
+        return len(text)
+    return sum(1 + (unicodedata.east_asian_width(character) in "WF") for character in text)
+
+
+def _take(text: str, width: int) -> str:
+    taken = text[:width]
+    while _measure(taken) > width:
+        taken = taken[:-1]
+    return taken
+
+
+def _cut(text: str, width: int) -> str:
+    return _take(text, width - len(_ELLIPSIS)) + _ELLIPSIS
+
+
+def _wrap(terminal: Terminal, parts: Line, indent: int) -> Iterator[Line]:
+    """Break at spaces, and inside a word only if it is longer than a line."""
+    cleaned = _clean(parts)
+    text = "".join(cleaned)
+    width = max(terminal.width - indent, _MIN_TEXT_WIDTH) if terminal.is_tty else _measure(text)
+    start = 0
+    while start < len(text):
+        end = start + len(_take(text[start:], width))
+        if end < len(text) and (space := text.rfind(" ", start + 1, end + 1)) > 0:
+            end = space
+        yield _slice(cleaned, start, end)
+        start = end + text.startswith(" ", end)
+
+
+def _slice(parts: Line, start: int, end: int) -> Line:
+    pieces = []
+    for part in parts:
+        if piece := part[max(start, 0) : max(end, 0)]:
+            pieces.append(type(part)(piece))
+        start, end = start - len(part), end - len(part)
+    return tuple(pieces)

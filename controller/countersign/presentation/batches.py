@@ -1,0 +1,147 @@
+"""Batches: several change requests that a reviewer reads as one list, and covers with one
+signature.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from countersign.api.names import MOST_AT_ONCE
+from countersign.api.outcomes import Use
+from countersign.kube.words import listed
+from countersign.presentation.change_requests import LEFT_OUT, ago
+from countersign.presentation.facts import (
+    DELETES,
+    REQUESTER,
+    describe_follow_ups,
+    describe_reason,
+    describe_usage,
+    format_requester,
+    quote_reason,
+)
+from countersign.presentation.production import find_production_signs
+from countersign.presentation.recoverability import assess_recoverability
+from countersign.presentation.request_view import RequestView
+from countersign.presentation.severity import get_use
+from countersign.presentation.summary import summarize_effect
+from countersign.presentation.text import Alert, Fact, Line, Muted, drop_empty, make_fact
+from countersign.presentation.titles import format_title
+from countersign.presentation.warnings import list_warnings
+
+_CONFIRMING_KEY: Final = re.compile(
+    r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
+)
+"""Matches the lines that register a person, or a key, only to confirm that person's own changes."""
+_MAX_GAP: Final = timedelta(minutes=5)
+"""Between two requests that belong to the same work."""
+
+
+class BatchRow(NamedTuple):
+    request: RequestView
+    title: str
+    lines: Sequence[Line]
+
+
+class Batch(NamedTuple):
+    """A row only states what differs between the requests, so that the odd one stands out."""
+
+    title: str
+    rows: Sequence[BatchRow]
+    shared: Sequence[Fact]
+
+
+def is_batchable(request: RequestView) -> bool:
+    """Whether one line describes the whole change, and the target does not look like production.
+
+    Changes of Countersign's resources are reviewed alone, except registrations of keys that only
+    confirm their owner's changes: a team may have forty of them.
+    """
+    lines = request.change_lines
+    if request.target.is_countersign_resource:
+        return any("confirmingKeys" in line for line in lines) and all(
+            map(_CONFIRMING_KEY.fullmatch, lines)
+        )
+    is_small_update = (
+        request.operation == "UPDATE"
+        and not request.target.is_namespace
+        and len(lines) == 1
+        and not LEFT_OUT.search(lines[0])
+    )
+    return (request.operation == "DELETE" or is_small_update) and not find_production_signs(request)
+
+
+def group_into_batches(requests: Iterable[RequestView]) -> list[list[RequestView]]:
+    """Requests of one requester that are in one namespace, or were made within minutes."""
+    by_requester: dict[str, list[list[RequestView]]] = {}
+    # All requests live equally long, so this is the order of their creation.
+    for request in sorted(filter(is_batchable, requests), key=lambda each: each.expires_at):
+        batches = by_requester.setdefault(request.requester.key, [])
+        fitting = (
+            batch for batch in batches if len(batch) < MOST_AT_ONCE and _follows(request, batch[-1])
+        )
+        if (batch := next(fitting, None)) is None:
+            batches.append([request])
+        else:
+            batch.append(request)
+    return [batch for batches in by_requester.values() for batch in batches if len(batch) > 1]
+
+
+def _follows(request: RequestView, previous: RequestView) -> bool:
+    return (
+        request.target.namespace == previous.target.namespace != ""
+        or request.expires_at - previous.expires_at <= _MAX_GAP
+    )
+
+
+def format_batch_title(requests: Sequence[RequestView]) -> str:
+    requesters = list(dict.fromkeys(each.requester.short_name for each in requests))
+    return f"{len(requests)} requests by {listed(requesters, 2)}"
+
+
+def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
+    losses = [
+        found.lost if (found := assess_recoverability(each, now)) else () for each in requests
+    ]
+    shared_losses = [each for each in losses[0] if all(each in lost for lost in losses)]
+    is_one_requester = len({format_requester(each) for each in requests}) == 1
+    is_one_reason = len({each.reason for each in requests}) == 1
+    titles = Counter(map(format_title, requests))
+    rows = []
+    for request in requests:
+        title = format_title(request)
+        lines = [
+            (Alert("Protected from people."),) * request.review.is_protected_from_people,
+            *(each.line for each in list_warnings(request, now)),
+            *_describe_effect(request, now, shared_losses),
+            () if is_one_requester else (f"{REQUESTER}: {format_requester(request)}",),
+            () if is_one_reason else (Muted(f"Reason: {quote_reason(request) or 'none given'}"),),
+            (f"Requested more than once, here as {request.name}.",) * (titles[title] > 1),
+        ]
+        rows.append(BatchRow(request, title, [line for line in lines if line]))
+    checked = [at for each in requests if get_use(each) and (at := each.review.at)]
+    deletions: list[Line] = [
+        (Alert("Permanently lost with each:"), f" {'; '.join(shared_losses)}.")
+        * bool(shared_losses),
+        ("Secrets: cannot be listed.",)
+        * any(each.is_deletion and each.target.is_namespace for each in requests),
+    ]
+    shared = drop_empty(
+        Fact(DELETES, [line for line in deletions if line]),
+        make_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
+        describe_reason(requests[0]) if is_one_reason else Fact("", []),
+        describe_follow_ups(list(requests)),
+        make_fact("Checked", ago(min(checked), now) if checked else ""),
+    )
+    return Batch(format_batch_title(requests), rows, shared)
+
+
+def _describe_effect(request: RequestView, now: datetime, shared: Sequence[str]) -> list[Line]:
+    if get_use(request) is None:
+        return [(line,) for line in request.change_lines]
+    effect = summarize_effect(request, now, shared)
+    if get_use(request) is Use.UNUSED:
+        return [("Idle. ", *effect)]
+    [usage] = describe_usage(request, now).lines
+    return [tuple(part for part in usage if not isinstance(part, Muted)), effect]

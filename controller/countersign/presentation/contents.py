@@ -1,0 +1,106 @@
+"""The objects that a deletion removes, as one sentence and as a table."""
+
+from typing import Final, NamedTuple
+
+from countersign.api.quantity import bytes_in
+from countersign.api.status_types import Loss, LossKind
+from countersign.presentation.recoverability import format_size
+from countersign.presentation.request_view import ContentsView, RequestView
+from countersign.presentation.text import format_count
+from countersign.presentation.titles import KIND_NAMES, format_kind
+
+SECRETS_UNLISTED: Final = "cannot be listed"
+_KINDS: Final = {kind.partition(".")[0]: name for kind, name in KIND_NAMES.items()}
+_ORDER: Final = {resource: place for place, resource in enumerate(_KINDS)}
+_CA_BUNDLES: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
+"""ConfigMaps that the cluster creates in every namespace."""
+
+
+class ResourceRow(NamedTuple):
+    kind: str
+    names: str
+    amount: str
+    """A size, an address or a number of objects."""
+
+
+def list_contents(request: RequestView) -> list[ContentsView]:
+    """What a namespace contains, workloads first, without what every namespace has."""
+    found = []
+    for each in sorted(request.contents, key=lambda each: _ORDER.get(each.resource, len(_ORDER))):
+        is_config = each.resource == "configmaps"
+        names = tuple(name for name in each.names if not (is_config and name in _CA_BUNDLES))
+        if total := each.total - len(each.names) + len(names):
+            found.append(ContentsView(each.resource, total, names))
+    return found
+
+
+def summarize_objects(request: RequestView, *, skip_claims: bool) -> str:
+    """Such as "2 Deployments, 1 Service, 4 Pods"; "" for a namespace without any."""
+    if not request.target.is_namespace:
+        kind = format_kind(request.target)
+        return "1 object" if kind == request.target.resource else f"1 {kind}"
+    return ", ".join(
+        format_count(each.total, _KINDS.get(each.resource, each.resource))
+        for each in list_contents(request)
+        if not (skip_claims and each.resource == "persistentvolumeclaims")
+    )
+
+
+def may_hold_only_secrets(request: RequestView) -> bool:
+    """Whether somebody else's namespace looks empty. Then all that it holds is what Countersign
+    cannot list, such as the only copy of a key.
+    """
+    return (
+        request.is_deletion
+        and request.is_counted
+        and request.target.is_namespace
+        and request.review.created_by != request.requester.username
+        and not request.volumes
+        and all(each.resource == "configmaps" for each in list_contents(request))
+    )
+
+
+def list_resource_rows(request: RequestView) -> list[ResourceRow]:
+    """Volumes and load balancers one by one, then the other objects by kind."""
+    if not request.is_deletion:
+        return []
+    losses, target = request.losses, request.target
+    rows = [_describe_loss(each) for each in losses.items]
+    rows += [
+        ResourceRow(kind, f"and {more} more", "")
+        for kind, more in (
+            ("PersistentVolumeClaim", losses.more_claims),
+            ("Load balancer", losses.more_load_balancers),
+        )
+        if more
+    ]
+    if not target.is_namespace:
+        is_listed = target.kind in ("persistentvolumeclaims", "persistentvolumes") and rows
+        return (
+            rows if is_listed else [ResourceRow(format_kind(target), target.full_name, ""), *rows]
+        )
+    has_claims = any(each.kind is LossKind.CLAIM for each in losses.items)
+    for each in list_contents(request):
+        if not (has_claims and each.resource == "persistentvolumeclaims"):
+            more = each.total - len(each.names)
+            names = ", ".join(each.names) + (f" and {more} more" if more > 0 and each.names else "")
+            rows.append(
+                ResourceRow(_KINDS.get(each.resource, each.resource), names, str(each.total))
+            )
+    used = ", ".join(request.review.secrets)
+    return [*rows, ResourceRow("Secret", used and f"workloads use {used}", SECRETS_UNLISTED)]
+
+
+def _describe_loss(loss: Loss) -> ResourceRow:
+    if loss.kind is LossKind.LOAD_BALANCER:
+        return ResourceRow(
+            "Load balancer", loss.name, ", ".join(loss.addresses) or "no address yet"
+        )
+    size = format_size(bytes_in(loss.size)) if bytes_in(loss.size) else "no volume yet"
+    return ResourceRow(
+        "PersistentVolumeClaim" if loss.kind is LossKind.CLAIM else "PersistentVolume",
+        loss.name
+        + (f", bound to {loss.claim}" if loss.claim else "")
+        + (" (reclaim policy Retain)" if loss.is_disk_retained else ""),
+        size,
+    )

@@ -1,0 +1,44 @@
+"""Splits the signed lines of a change into removed and added values, for coloured display."""
+
+import json
+import re
+from typing import Final, NamedTuple
+
+_KEY: Final = r'(?:[\w-]+|"(?:[^"\\]|\\.)*")'
+_PATH: Final = re.compile(rf"({_KEY}(?:\.{_KEY})*): (.*)", re.DOTALL)
+_ABSENT: Final = "absent"
+_ARROW: Final = " -> "
+
+
+class DiffEntry(NamedTuple):
+    """A line that cannot be split safely has only `path`, which then is the whole line."""
+
+    path: str
+    removed: str = ""
+    added: str = ""
+
+
+def split_change_line(line: str) -> DiffEntry:
+    """Values are JSON, so an arrow inside a value cannot pass for the separator."""
+    found = _PATH.fullmatch(line)
+    if found is None:
+        return DiffEntry(line)
+    path, rest = found.groups()
+    for verb in ("added", "removed"):
+        value = rest.removeprefix(f"{verb} ")
+        if value != rest and _measure_json(value) == len(value):
+            return DiffEntry(path, **{verb: value})
+    is_word = re.match(rf'{_ABSENT}|SHA256:[\w+/]+( until "[^"]*")?', rest)
+    end = is_word.end() if is_word else _measure_json(rest)
+    if not end or not rest.startswith(_ARROW, end):
+        return DiffEntry(line)
+    old, new = rest[:end], rest[end + len(_ARROW) :]
+    return DiffEntry(path, "" if old == _ABSENT else old, "" if new == _ABSENT else new)
+
+
+def _measure_json(text: str) -> int:
+    """The length of the JSON value with which the text begins; 0 if there is none."""
+    try:
+        return json.JSONDecoder().raw_decode(text)[1]
+    except (ValueError, RecursionError):
+        return 0

@@ -1,0 +1,73 @@
+"""A change request in a few words, for a row of a list."""
+
+from collections.abc import Collection
+from datetime import datetime
+
+from countersign.presentation.contents import (
+    SECRETS_UNLISTED,
+    may_hold_only_secrets,
+    summarize_objects,
+)
+from countersign.presentation.facts import PERMANENTLY_LOST
+from countersign.presentation.recoverability import assess_recoverability
+from countersign.presentation.request_view import RequestView
+from countersign.presentation.text import Alert, Line, Strong, truncate
+from countersign.presentation.warnings import list_warnings
+
+
+def list_flags(request: RequestView, now: datetime) -> list[str]:
+    """The headlines of its warnings."""
+    return [
+        *[Alert("Protected from people")] * request.review.is_protected_from_people,
+        *(Alert(each.headline) for each in list_warnings(request, now)),
+    ]
+
+
+def summarize_effect(
+    request: RequestView, now: datetime, shared_losses: Collection[str] = ()
+) -> Line:
+    """What it deletes, or the first line of its change. `shared_losses` are stated elsewhere."""
+    found = assess_recoverability(request, now)
+    if found is None:
+        if request.is_scale_to_zero or not request.change_lines:
+            return ()
+        more = " ..." if request.change_lines[1:] and not request.is_access else ""
+        return (truncate(request.change_lines[0], 240) + more,)
+    if not found.is_known:
+        return (Strong(f"{found.data}. " if found.data else ""), Alert("Not counted yet."))
+    parts: list[str] = []
+    if found.data:
+        parts += [Strong(found.data), ", "]
+        parts.append(
+            f"restorable {found.deadline}."
+            if found.is_data_restorable
+            else "disk not deleted."
+            if found.are_disks_retained
+            else Alert("permanently lost.")
+        )
+    elif request.is_deletion:
+        objects = summarize_objects(request, skip_claims=False) or "No workloads or Services"
+        restorable = f", restorable {found.deadline}" if found.are_objects_restorable else ""
+        parts.append(f"{objects}{restorable}.")
+    if lost := [each for each in found.lost if each not in shared_losses]:
+        parts += [" " * bool(parts), PERMANENTLY_LOST, f" {'; '.join(lost)}."]
+    if may_hold_only_secrets(request):
+        parts += [" ", Alert(f"Secrets: {SECRETS_UNLISTED}.")]
+    return tuple(parts)
+
+
+def abbreviate_effect(request: RequestView, now: datetime) -> Line:
+    """For a cell of a table, such as "500 GiB, restorable"; empty unless it deletes something."""
+    found = assess_recoverability(request, now)
+    if found is None:
+        return ()
+    verdict = (
+        Alert("not counted")
+        if not found.is_known
+        else "restorable"
+        if not found.is_irreversible
+        else Alert("partly lost" if found.deadline else "permanently lost")
+    )
+    size = (f"{found.size or found.data}, ",) if found.data else ()
+    unlisted = (", ", Alert("Secrets unknown")) if may_hold_only_secrets(request) else ()
+    return (*size, verdict, *unlisted)

@@ -1,0 +1,65 @@
+"""Text with emphasis, which the terminal, the web UI and notifications each render in their way."""
+
+from collections.abc import Sequence
+from typing import NamedTuple, TypeAlias
+
+
+class Alert(str):
+    """A few words in red: irreversible, in use, production, hidden from the reviewer, or granting
+    access or removing protection.
+    """
+
+    __slots__ = ()
+
+
+class Success(str):
+    __slots__ = ()
+
+
+class Strong(str):
+    __slots__ = ()
+
+
+class Code(str):
+    """Text that the requester could have written, such as a label."""
+
+    __slots__ = ()
+
+
+class Muted(str):
+    __slots__ = ()
+
+
+Line: TypeAlias = tuple[str, ...]
+"""Parts that are joined without spaces."""
+
+
+class Fact(NamedTuple):
+    title: str
+    lines: Sequence[Line]
+
+    @property
+    def text(self) -> str:
+        return " ".join("".join(line) for line in self.lines)
+
+    @property
+    def sentence(self) -> str:
+        return f"{self.title}: {self.text}"
+
+
+def drop_empty(*facts: Fact) -> list[Fact]:
+    return [fact for fact in facts if fact.lines]
+
+
+def make_fact(title: str, *texts: str) -> Fact:
+    """One line for each text that is not empty."""
+    return Fact(title, [(text,) for text in texts if text])
+
+
+def format_count(count: int, noun: str) -> str:
+    plural = f"{noun}es" if noun.endswith("s") else f"{noun}s"
+    return f"{count:,} {noun if count == 1 else plural}"
+
+
+def truncate(text: str, max_length: int) -> str:
+    return text if len(text) <= max_length else f"{text[: max_length - 3]}..."

@@ -1,0 +1,50 @@
+"""What has happened to a change request, oldest first, and what it waits for."""
+
+from datetime import datetime
+from typing import NamedTuple
+
+from countersign.api.outcomes import Outcome
+from countersign.presentation.details import format_status_message, format_time_left
+from countersign.presentation.request_view import RequestView
+from countersign.presentation.text import format_count
+
+
+class TimelineEvent(NamedTuple):
+    state: str
+    """Requested, or one of the request's states."""
+    text: str
+    at: datetime | None = None
+    note: str = ""
+
+
+def build_timeline(request: RequestView, now: datetime) -> list[TimelineEvent]:
+    requested = f"{request.requester.short_name} requested the change"
+    return [
+        TimelineEvent("Requested", requested, request.created_at),
+        *(
+            TimelineEvent(Outcome.APPROVED, f"{each.reviewer} approved", each.at)
+            for each in sorted(request.approvals, key=lambda each: each.at or now)
+        ),
+        _describe_current_state(request, now),
+    ]
+
+
+def _describe_current_state(request: RequestView, now: datetime) -> TimelineEvent:
+    state, missing = request.state, request.required - request.approved
+    if request.is_pending:
+        awaited = (
+            f"{request.confirmer} to confirm"
+            if request.confirmer
+            else format_count(missing, "more approval" if request.approved else "approval")
+            if missing > 0
+            else "Countersign to retain the data"
+        )
+        left = format_time_left(request, now)
+        return TimelineEvent(state, f"Waiting for {awaited}", note=f"Expires in {left}")
+    if state == Outcome.APPROVED:
+        return TimelineEvent(Outcome.PENDING, "Waiting for the requester to retry")
+    if state == Outcome.EXECUTED:
+        return TimelineEvent(state, "The change was made")
+    # The status has only the time at which the request stopped being pending.
+    at = request.settled_at if missing > 0 and not request.approvals else None
+    return TimelineEvent(state, state, at, format_status_message(request))

@@ -1,0 +1,94 @@
+"""What a reviewer must notice about a change request before anything else."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from countersign.kube.words import listed
+from countersign.presentation.change_requests import LEFT_OUT, ago
+from countersign.presentation.cloud import describe_credential_expiry
+from countersign.presentation.production import find_production_signs
+from countersign.presentation.request_view import LabelChangeView, RequestView
+from countersign.presentation.text import Alert, Code, Line, truncate
+
+_MAX_SIGNS: Final = 2
+_MAX_LABEL_LENGTH: Final = 60
+"""Agents write labels, so they must not be able to fill a phone's screen with them."""
+_PROTECTION_CHANGES: Final = {
+    "protectedenvironments": ("Removes protection", "It weakens a ProtectedEnvironment."),
+    "agentidentities": ("Changes protection", "It changes who counts as an agent or its sponsor."),
+    "reviewers": ("Changes reviewers", "It changes whose approvals count."),
+}
+
+
+class RequestWarning(NamedTuple):
+    headline: str
+    detail: Line
+
+    @property
+    def line(self) -> Line:
+        return (Alert(f"{self.headline}:"), " ", *self.detail)
+
+
+def list_warnings(request: RequestView, now: datetime) -> list[RequestWarning]:
+    return [*_warn_about_target(request, now), *_warn_about_change(request, now)]
+
+
+def describe_label_change(change: LabelChangeView, now: datetime) -> Line:
+    who, when = f"Agent {change.agent}", f" {ago(change.at, now)}" if change.at else ""
+    if not change.key:
+        what = "its namespace" if change.on_namespace else "it"
+        return (f"{who} updated {what}{when}, and may have changed labels.",)
+    label = "namespace label" if change.on_namespace else "label"
+    verb = "added" if change.old is None else "removed" if change.new is None else "changed"
+    value = change.new if change.old is None else change.old
+    to = (" to ", _format_label(change.new or "")) if verb == "changed" else ()
+    return (f"{who} {verb} {label} ", _format_label(f"{change.key}={value}"), *to, f"{when}.")
+
+
+def _warn_about_target(request: RequestView, now: datetime) -> Iterator[RequestWarning]:
+    if request.suspension:
+        yield RequestWarning("Agent suspended", (request.suspension,))
+    if signs := find_production_signs(request):
+        yield RequestWarning("Looks like production", _describe_signs(signs))
+    if changes := request.review.label_changes:
+        more = (f" {len(changes) - 1} more changed.",) if changes[1:] else ()
+        headline = "Labels changed" if changes[0].key else "Labels not verified"
+        yield RequestWarning(headline, (*describe_label_change(changes[0], now), *more))
+
+
+def _warn_about_change(request: RequestView, now: datetime) -> Iterator[RequestWarning]:
+    target = request.target
+    if target.is_countersign_resource and target.resource in _PROTECTION_CHANGES:
+        headline, detail = _PROTECTION_CHANGES[target.resource]
+        yield RequestWarning(headline, (detail,))
+    # An update of a namespace only needs approval if it leaves an environment.
+    if request.operation == "UPDATE" and target.is_namespace:
+        left = listed(request.environments, 3)
+        yield RequestWarning(
+            "Removes protection", (f"The namespace leaves ProtectedEnvironment {left}.",)
+        )
+    if request.operation != "DELETE" and any(map(LEFT_OUT.search, request.change_lines)):
+        yield RequestWarning(
+            "Partly hidden",
+            ("The change is too long to show in full. Reject it, and ask for smaller changes.",),
+        )
+    if request.is_access:
+        headline = "Irreversible" if target.subresource == "erase" else "Grants access"
+        yield RequestWarning(headline, request.change_lines[:1])
+    if expiry := describe_credential_expiry(request, now):
+        yield RequestWarning("Cloud access ends", (expiry,))
+
+
+def _describe_signs(signs: Sequence[tuple[str, str]]) -> Line:
+    parts: list[str] = []
+    for source, label in signs[:_MAX_SIGNS]:
+        parts += [", "] * bool(parts) + (
+            [f"{source} ", _format_label(label)] if label else [source]
+        )
+    more = len(signs) - _MAX_SIGNS
+    return (*parts, f" and {more} more" if more > 0 else "")
+
+
+def _format_label(label: str) -> Code:
+    return Code(truncate(label, _MAX_LABEL_LENGTH))
