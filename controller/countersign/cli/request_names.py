@@ -10,7 +10,8 @@ from countersign.cli.program_name import program
 from countersign.cli.terminal import NoTerminalError, complain
 from countersign.kube.document import JsonObject, items, name_of
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import act_of, latest_rounds
+from countersign.presentation.change_requests import select_latest_rounds
+from countersign.presentation.request_view import RequestView, identify_act, read_request
 
 CHANGE_REQUESTS: Final = f"changerequests.{GROUP}"
 REVIEWERS: Final = f"reviewers.{GROUP}"
@@ -38,14 +39,17 @@ def find(cluster: Cluster, names: Sequence[str]) -> Iterator[JsonObject | Counte
     Raises KubectlError.
     """
     open_ones = items(cluster.read(*STILL_COUNT), "items")
-    latest = latest_rounds(open_ones)
+    by_name = {name_of(each): each for each in open_ones}
+    latest = {
+        each.act: by_name[each.name] for each in select_latest_rounds(map(read_request, open_ones))
+    }
     every: Sequence[JsonObject] = ()
     found = set()
     for name in names:
         matching = list(
             {
                 name_of(each): each
-                for each in [latest[act_of(each)] for each in _matching(name, open_ones)]
+                for each in [latest[identify_act(each)] for each in _matching(name, open_ones)]
             }.values()
         )
         if not matching:
@@ -100,21 +104,13 @@ def _matching(part: str, requests: Sequence[JsonObject]) -> Sequence[JsonObject]
     )
 
 
-def approving(
-    requests: Sequence[JsonObject], verb: str = "approve", flags: Sequence[str] = ()
+def format_command(
+    requests: Sequence[RequestView], verb: str = "approve", flags: Sequence[str] = ()
 ) -> str:
-    """The command that signs for all these requests, or confirms them.
-
-    For several requests, it only has the ends of their names.
+    """The command that reviews these requests. For several, it has only the ends of their names.
 
     `flags`: kubectl's own, with which this person has found them.
     """
-    names = [name_of(request) for request in requests]
-    return " ".join(
-        [
-            program(),
-            verb,
-            *(names if len(names) == 1 else [name.rpartition("-")[2] for name in names]),
-            *map(quote, flags),
-        ]
-    )
+    names = [request.name for request in requests]
+    shown = names if len(names) == 1 else [name.rpartition("-")[2] for name in names]
+    return " ".join([program(), verb, *shown, *map(quote, flags)])

@@ -77,6 +77,10 @@ class Terminal:
         )
 
     @property
+    def is_tty(self) -> bool:
+        return self._out.isatty()
+
+    @property
     def width(self) -> int:
         return shutil.get_terminal_size().columns
 

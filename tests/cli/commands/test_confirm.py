@@ -42,7 +42,7 @@ def test_whose_key_is_elsewhere_reads_which_one_it_is_and_who_else_can_help():
     desk.set_status(PAYMENTS, confirmer="dora")
     with pytest.raises(
         NoKeyError,
-        match=rf"(?s)Registered: touched \(SHA256:.*Or let somebody else sign: countersign approve {PAYMENTS}",
+        match=rf"(?s)Registered keys: touched \(SHA256:.*Or ask another reviewer to run: countersign approve {PAYMENTS}",
     ):
         confirm(desk, [PAYMENTS], desk.typing(), HandClock())
 
@@ -54,7 +54,7 @@ PASSKEY = SoftwareAuthenticator("ecdsa", "countersign.example.com")
     ("name", "told"),
     [
         ("nothing", "No change request has 'nothing' in its name"),
-        (PAYMENTS, "You cannot confirm delete-namespace-payments-00000000 by a touch"),
+        (PAYMENTS, "You cannot confirm delete-namespace-payments-00000000 yourself"),
     ],
 )
 def test_nobody_is_sent_to_the_page_for_what_they_cannot_confirm(capsys, name, told):

@@ -22,7 +22,9 @@ from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, name_of, text
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import message_of, outcome_of, reviewer_of
+from countersign.presentation.change_requests import reviewer_of
+from countersign.presentation.details import format_status_message
+from countersign.presentation.request_view import read_request
 
 _CONFIRM_EXAMPLES: Final = "  {program} confirm delete-namespace-payments-3f9a1c2e"
 _DELETE_EXAMPLES: Final = """\
@@ -144,8 +146,8 @@ def _on_the_page(
     asked: list[str] = []
 
     def choose(request: JsonObject) -> int:
-        if outcome_of(request) == Outcome.PENDING:
-            check_own(me, request)
+        if read_request(request).is_pending:
+            check_own(me, read_request(request))
         asked.append(name_of(request))
         return 0
 
@@ -159,12 +161,12 @@ def _on_the_page(
         terminal.say(f"  https://{host}/requests/{name}")
     end = clock.monotonic() + _PATIENCE
     while True:
-        requests = [cluster.read("get", CHANGE_REQUESTS, name) for name in asked]
-        outcomes = set(map(outcome_of, requests))
+        requests = [read_request(cluster.read("get", CHANGE_REQUESTS, name)) for name in asked]
+        outcomes = {request.outcome for request in requests}
         if Outcome.PENDING not in outcomes or clock.monotonic() >= end:
             break
         time.sleep(_POLL)
-    terminal.say("\n".join(filter(None, map(message_of, requests))))
+    terminal.say("\n".join(filter(None, map(format_status_message, requests))))
     if Outcome.PENDING in outcomes:
         terminal.say(
             "The request was not confirmed within two minutes, so nothing was changed. Confirm it in the web UI, then run the denied command again."

@@ -52,7 +52,9 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
-from countersign.presentation.change_requests import in_one_unit, target_of
+from countersign.presentation.change_requests import in_one_unit
+from countersign.presentation.request_view import read_request
+from countersign.presentation.titles import format_target
 
 _SECONDS: Final = 0.5
 _SOON: Final = 4
@@ -86,7 +88,7 @@ class Record(NamedTuple):
     @property
     def words(self) -> str:
         """Such as `namespace payments`."""
-        return target_of({"spec": self.told})
+        return format_target(read_request({"spec": self.told}).target)
 
     @property
     def resource(self) -> str:
