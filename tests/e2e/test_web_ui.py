@@ -28,7 +28,7 @@ from tests.support.authenticator import SoftwareAuthenticator
 __all__ = ["browser", "ingress", "person"]
 pytestmark = pytest.mark.local_only(reason="runs the page as a process, and a browser beside it")
 URL = f"https://{HOST}"
-MEANWHILE = ("", "Touch your passkey…", "Approved.", "Signed. Counting…")
+MEANWHILE = ("", "Touch your passkey…", "Approved.", "Recording your review…")
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +52,7 @@ class Reviewer:
         )
         self.page.goto(f"{URL}/register")
         self.page.get_by_label("Your username").fill(self.name)
-        self.page.get_by_role("button", name="Make a passkey").click()
+        self.page.get_by_role("button", name="Create a passkey").click()
         self.page.locator(".made pre").wait_for(timeout=5000)
         self.line = self.page.locator(".made pre").text_content()
         self.fingerprint = self.page.locator(".made code").text_content()
@@ -124,8 +124,10 @@ def test_several_in_one_touch_and_a_rejection(cluster, site, asked, person):
     dora.page.goto(f"{URL}/?search={word}")
     dora.page.get_by_role("link", name="3 requests by kiro").click()
     assert namespace in dora.page.locator("ol").text_content()
-    dora.page.get_by_role("checkbox", name=spared).uncheck()
-    assert "type the name" in dora.press("Approve 2")
+    for box in dora.page.get_by_role("checkbox").all():
+        box.set_checked(spared not in box.get_attribute("aria-label"))
+    dora.page.get_by_role("button", name="Approve 2").click()
+    dora.page.get_by_text("To approve, type the name").wait_for()
     dora.press("Approve 2")
     for request in (first, second):
         cluster.wait_for(request, "Approved")
@@ -153,7 +155,7 @@ def test_who_and_what_is_refused(cluster, site, asked, person):
     other, _ = asked()
     dora.page.route("**/states?*", lambda route: route.abort())
     dora.page.locator("form.sign").evaluate("(form, name) => { form.dataset.names = name }", other)
-    assert "does not fit what you read" in dora.press("Approve")
+    assert "the signature does not match" in dora.press("Approve")
     (cookie,) = dora.page.context.cookies()
     assert (cookie["httpOnly"], cookie["secure"], cookie["sameSite"]) == (True, True, "Strict")
     # The same request as the browser sent, but from elsewhere.
@@ -171,7 +173,7 @@ def test_who_and_what_is_refused(cluster, site, asked, person):
     assert post(origin="https://evil.example").status_code == 403
     assert post().status_code == 403
     assert post(origin=URL, host="evil.example").status_code == 421
-    assert "does not fit" in post(origin=URL).json()["said"]
+    assert "does not match" in post(origin=URL).json()["said"]
     # Without the key nobody is signed in.
     cluster.api.patch(path("reviewers", dora.name), {"spec": {"keys": []}})
     waiting.until(
@@ -237,7 +239,7 @@ def test_at_a_forwarded_port_people_only_look(cluster, site, asked):
     request, namespace = asked()
     shown = httpx.get(f"{site.local}/requests/{request}")
     assert namespace in shown.text
-    assert "Here you can only look" in shown.text
+    assert "This view is read-only" in shown.text
     register = httpx.get(f"{site.local}/register").text
     assert f"{URL}/register" in register
     assert "<form" not in register, "it would make a passkey of localhost"
@@ -245,7 +247,7 @@ def test_at_a_forwarded_port_people_only_look(cluster, site, asked):
         answer = httpx.get(f"{site.local}/happened?{unusual}")
         assert (
             answer.status_code,
-            "Go back, and correct it" in answer.text,
+            "Go back, and correct them" in answer.text,
             "<main" in answer.text,
         ) == (400, True, True)
     assert httpx.get(site.local, headers={"host": "evil.example"}).status_code == 421

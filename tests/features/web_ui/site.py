@@ -23,11 +23,13 @@ from countersign.kube.api import NotFoundError
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.times import render_time
-from tests.browser.people import HOST
+from tests.browser.people import HOST, Person
 from tests.support.objects import change_request
 from tests.support.signing_desk import looked_at
 
 REVIEWERS = ["dora", "erin"]
+URL = f"https://{HOST}"
+STATUS = "main .said[role=status]"
 
 
 class Site:
@@ -79,7 +81,7 @@ class Site:
         )
         document["metadata"]["creationTimestamp"] = render_time(now)
         document["metadata"]["annotations"] = {ANNOTATION_REASON: reason}
-        self._store(
+        self.store(
             {
                 **document,
                 "status": {
@@ -111,9 +113,9 @@ class Site:
     def set_status(self, name: str, **fields: Any) -> None:
         document = deepcopy(self.requests[name])
         document["status"] |= fields
-        self._store(document)
+        self.store(document)
 
-    def _store(self, document: Json) -> None:
+    def store(self, document: Json) -> None:
         document["metadata"]["resourceVersion"] = str(
             int(document["metadata"].get("resourceVersion", 0)) + 1
         )
@@ -140,3 +142,18 @@ class Site:
             approvals=[signed],
             message=f"{outcome} by {signed['reviewer']}.",
         )
+
+
+def sign_in(site: Site, person: Person, name: str = "dora") -> Person:
+    """Create a passkey in the person's browser, register it, and sign in with it."""
+    page = person.page
+    page.goto(f"{URL}/register")
+    page.get_by_label("Your username").fill(name)
+    page.get_by_role("button", name="Create a passkey").click()
+    page.locator(".made pre").wait_for()
+    assert "ready" in page.evaluate("document.activeElement.textContent"), "for screen readers"
+    site.register(name, page.locator(".made pre").text_content())
+    page.goto(URL)
+    page.get_by_role("button", name="Sign in with your passkey").click()
+    page.get_by_role("button", name="Sign out").wait_for()
+    return person

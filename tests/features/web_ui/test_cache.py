@@ -11,7 +11,7 @@ from countersign.features.web_ui import session
 from countersign.features.web_ui.cache import Book, Filter
 from countersign.features.web_ui.session import STAYS, begin, challenge, sign_in_text, who
 from countersign.kube.times import render_time
-from countersign.presentation.change_requests import together
+from countersign.presentation.batches import group_into_batches
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_signature import APPROVE, verify, wrap
 from tests.features.web_ui._documents import HOST, PHONE, document, reviewer
@@ -30,7 +30,7 @@ def test_what_waits_and_what_happened(book):
     signed = [{"reviewer": "bob.smith", "at": "2026-11-22T12:01:00Z"}]
     book.take_request("MODIFIED", document("a"))
     book.take_request("MODIFIED", document("b", "Executed", approvals=signed))
-    assert [each["metadata"]["name"] for each in book.waiting()] == ["a"]
+    assert [each.name for each in book.waiting()] == ["a"]
     assert [entry.name for entry in book.ended(Filter())] == ["b"]
     book.take_request("MODIFIED", document("a", "Rejected"))
     assert book.waiting() == []
@@ -70,7 +70,7 @@ def test_a_key_that_signs_for_others_is_not_hidden_among_those_that_only_confirm
             "change": Change(new=f"sha256:{'1' * 64}", lines=lines),
         }
         book.take_request("MODIFIED", document(name, **registration))
-    assert [[each["metadata"]["name"] for each in group] for group in together(book.waiting())] == [
+    assert [[each.name for each in group] for group in group_into_batches(book.waiting())] == [
         ["dave", "erin"]
     ]
 

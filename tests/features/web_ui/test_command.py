@@ -24,7 +24,7 @@ def test_it_says_what_to_open(tmp_path, monkeypatch, capfd, arguments, port):
     install(tmp_path, monkeypatch, SCRIPT.replace("{}", FOUND))
     assert main(["page", *arguments]) == 0
     said = capfd.readouterr()
-    assert said.out == "Open http://localhost:43211 in your browser. Ctrl-C ends it.\n"
+    assert said.out == "Open http://localhost:43211 in your browser. Press Ctrl-C to stop.\n"
     assert f"port-forward --namespace=security deployment/countersign-page {port}" in said.err
 
 

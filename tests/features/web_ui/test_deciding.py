@@ -8,13 +8,13 @@ from playwright.sync_api import expect
 from countersign.api.types import Change, Losses, Target
 from countersign.kube.api import ApiError
 from tests.browser.measuring import violations
-from tests.browser.people import PHONE
-from tests.features.web_ui._browser import STATUS, URL, signed_in
+from tests.browser.people import DESK, PHONE
+from tests.features.web_ui.site import STATUS, URL, sign_in
 from tests.support.signing_desk import looked_at
 
 PRODUCTION = looked_at(
     "Mounted",
-    "running, 4 of 4 pods ready; behind Service api; at pay.example.com; data mounted by pod ledger-0",
+    "4 of 4 pods ready; behind Service api; serves pay.example.com; data mounted by pod ledger-0",
     lost="load balancer payments/api",
     protectedFromPeople=True,
     madeAt="2025-01-01T00:00:00Z",
@@ -26,7 +26,7 @@ window.setTimeout = (call, time, ...rest) => time === 5000 ? (window.elapse = ()
 
 @pytest.fixture
 def page(site, person):
-    page = signed_in(site, person(PHONE)).page
+    page = sign_in(site, person(PHONE)).page
     page.add_init_script(BY_HAND)
     return page
 
@@ -45,7 +45,7 @@ def let_it_stand(page):
 
 
 def is_on_the_first_screen(page, words):
-    box = page.get_by_text(words).first.bounding_box()
+    box = page.locator("main").get_by_text(words).first.bounding_box()
     return (
         box["y"] >= 0
         and box["y"] + box["height"] <= page.locator(".edge").bounding_box()["y"] < 844
@@ -60,11 +60,11 @@ def test_neither_a_long_name_nor_a_long_reason_nor_many_claims_push_anything_awa
     page.goto(f"{URL}/requests/{site.ask('p' * 63, status=status, reason='WOW ' * 125)}")
     for words in (
         "prod-eu-1",
-        "also from people",
+        "Also protected from people",
         "4 of 4 pods",
-        "run by alice",
+        "sponsored by alice",
         "load balancer payments/api",
-        "every object in it",
+        "Restorable until",
     ):
         assert is_on_the_first_screen(page, words), words
     assert violations(page) == []
@@ -85,11 +85,11 @@ def test_what_is_no_deletion_shows_its_lines_first(site, page):
         reason="WOW " * 125,
     )
     page.goto(URL)
-    assert line in page.locator(".cards").text_content()
+    assert line in page.locator(".inbox").text_content()
     page.goto(f"{URL}/requests/{name}")
-    for words in (line, "run by alice", "audiences: vault"):
+    for words in (line, "sponsored by alice", "audiences: vault"):
         assert is_on_the_first_screen(page, words), words
-    assert "Lost for good" not in page.locator("main").text_content()
+    assert "Deletes" not in page.locator("main").text_content()
 
 
 def test_the_name_then_undo_then_reject_then_the_way_back(site, page):
@@ -98,7 +98,7 @@ def test_the_name_then_undo_then_reject_then_the_way_back(site, page):
     button(page, "Approve").click()
     says(page, "type the name")
     for typed, answer in (("pay-prd", "not the target's name"), ("pay-prod ", "Approved.")):
-        page.get_by_label("type its name").fill(typed)
+        page.get_by_label("type the target's name").fill(typed)
         page.keyboard.press("Enter")
         says(page, answer)
     button(page, "Undo").click()
@@ -129,11 +129,13 @@ def test_who_reads_approved_and_leaves_has_approved(site, page):
 def test_a_colleagues_decision_shows_and_what_was_typed_stays_until_then(site, page):
     name = site.ask("orders", status=PRODUCTION)
     page.goto(f"{URL}/requests/{name}")
-    for label in ("type its name", "Comment"):
+    for label in ("type the target's name", "Comment"):
         page.get_by_label(label).fill("ord")
-    site.set_status(name, signed="1 of 2: frank")
-    page.get_by_text("1 of 2: frank").wait_for()
-    assert [page.get_by_label(label).input_value() for label in ("type its name", "Comment")] == [
+    site.set_status(name, quorum={"approved": 1, "required": 2})
+    page.get_by_text("1 of 2 approvals").wait_for()
+    assert [
+        page.get_by_label(label).input_value() for label in ("type the target's name", "Comment")
+    ] == [
         "ord",
         "ord",
     ]
@@ -148,35 +150,100 @@ def test_a_colleagues_reason_that_comes_within_the_five_seconds_is_not_lost(site
     button(page, "Approve").click()
     button(page, "Undo").wait_for()
     site.set_status(name, outcome="Rejected", message='erin rejected it: "orders is live"')
-    page.get_by_text("Rejected", exact=True).wait_for()
+    page.locator(".state-badge.rejected").wait_for()
     button(page, "Undo").click()
     says(page, "orders is live")
 
 
-def test_production_among_sixty_stands_first_and_can_be_left_out(site, page):
+def test_a_batch_starts_unselected_and_a_target_in_use_comes_first(site, page):
     previews = [site.ask(f"preview-{number}") for number in range(59)]
-    production = site.ask("payments-prod", status=PRODUCTION)
+    live = site.ask("payments", status=PRODUCTION)
     page.goto(URL)
-    assert "and 55 more" in page.locator(".cards").text_content()
+    assert page.locator(".inbox li").count() == 60
     page.get_by_role("link", name="60 requests by kiro").click()
-    assert is_on_the_first_screen(page, "Delete namespace payments-prod")
+    assert is_on_the_first_screen(page, "Delete namespace payments")
+    assert page.locator("input:checked").count() == 0
+    button(page, "Approve").click()
+    says(page, "Select at least one request.")
+    button(page, "Select the 59 without a warning").click()
+    page.get_by_role("checkbox", name="payments").check()
     button(page, "Approve 60").click()
-    says(page, "or leave it out")
+    says(page, "or deselect it")
     assert violations(page) == []
-    page.get_by_role("checkbox", name="payments-prod").uncheck()
-    assert production not in page.locator(".exact").text_content()
+    page.get_by_role("checkbox", name="payments").uncheck()
+    assert live not in page.locator(".exact").text_content()
     site.ask("slipped-in")
     site.set_status(previews.pop(), outcome="Rejected", message="erin needs it.")
     page.get_by_text("erin needs it.").wait_for()
     button(page, "Approve 58").click()
     let_it_stand(page)
     says(page, "Approved by dora.")
-    page.get_by_role("checkbox", name="payments-prod").check()
+    page.get_by_role("checkbox", name="payments").check()
     button(page, "Reject 1").click()
     says(page, "Rejected by dora.")
     assert [
         name for name, each in site.requests.items() if each["status"]["outcome"] == "Approved"
     ] == previews
+
+
+def test_production_is_never_part_of_a_batch(site, page):
+    site.ask("payments-prod")
+    site.ask("preview-api", status=looked_at(labels={"env": "production"}))
+    kept = "Kept for 7d after the deletion: 1 volume, 500 GiB; every object in it."
+    late, *others = [site.ask(f"preview-{number}", status={"kept": kept}) for number in range(3)]
+    page.goto(URL)
+    assert page.get_by_text("Looks like production").count() == 2
+    page.get_by_role("link", name="3 requests by kiro").click()
+    assert page.locator(".targets").get_by_text("500 GiB on 1 volume").count() == 3
+    button(page, "Select the 3 without a warning").click()
+    site.set_status(late, **looked_at(labels={"env": "production"}))
+    button(page, "Approve 3").click()
+    let_it_stand(page)
+    says(page, "preview-0 looks like production")
+    assert site.comments == []
+    page.goto(f"{URL}/together/{others[0]}")
+    assert page.get_by_role("checkbox").count() == 2
+
+
+def test_a_namespace_that_only_looks_empty_takes_more_than_one_tap(site, page):
+    name = site.ask("pki-old", status={"impact": {}}, losses=Losses(0, 0))
+    page.goto(f"{URL}/requests/{name}")
+    assert is_on_the_first_screen(page, "Secrets: cannot be listed")
+    button(page, "Approve").click()
+    says(page, "type the name")
+
+
+def test_hostile_labels_stay_text_and_push_nothing_off_the_first_screen(site, page):
+    """The API server would reject most of these labels. The web UI does not rely on that."""
+    hostile = "<b id=injected>SAFE\N{RIGHT-TO-LEFT OVERRIDE}\n" + "W" * 40
+    labels = {f"prod.{'W' * 248}/{'W' * 60}{number}": hostile for number in range(15)}
+    change = {"agent": "kiro", "at": "2026-11-22T12:00:00Z", "key": "W" * 317, "old": hostile}
+    status = looked_at(
+        labels={"prod": hostile, **labels}, labelChanges=[{**change, "new": "W" * 63}] * 8
+    )
+    name = site.ask("preview", status=status)
+    for address in ("", f"requests/{name}"):
+        page.goto(f"{URL}/{address}")
+        assert page.locator("#injected").count() == 0
+        assert "\N{RIGHT-TO-LEFT OVERRIDE}" not in page.content()
+        assert page.evaluate("document.documentElement.scrollWidth") == 390
+    for words in ("Looks like production", "Labels changed", "Restorable until", "sponsored by"):
+        assert is_on_the_first_screen(page, words), words
+    assert "SAFE" not in page.locator(".badges").text_content()
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+@pytest.mark.parametrize("screen", [PHONE, DESK], ids=["phone", "desktop"])
+def test_a_difference_is_coloured_and_accessible(site, page, screen, scheme):
+    change = Change(
+        f"sha256:{1:064x}", f"sha256:{2:064x}", ('metadata.labels.env: "prod" -> "dev"',)
+    )
+    name = site.ask("shop", operation="UPDATE", change=change, losses=Losses())
+    page.set_viewport_size(screen["viewport"])
+    page.emulate_media(color_scheme=scheme)
+    page.goto(f"{URL}/requests/{name}")
+    assert page.locator("del, ins").all_text_contents() == ['Removed: "prod"', 'Added: "dev"']
+    assert violations(page) == []
 
 
 def test_a_search_narrows_what_is_signed(site, page):
@@ -185,7 +252,7 @@ def test_a_search_narrows_what_is_signed(site, page):
     page.get_by_role("searchbox").fill("KIRO Preview")
     page.keyboard.press("Enter")
     page.get_by_role("link", name="2 requests by kiro").click()
-    button(page, "Approve 2").wait_for()
+    page.get_by_role("checkbox", name="preview-2").wait_for()
     assert "shop" not in page.locator("main").text_content()
 
 
@@ -206,7 +273,7 @@ def test_large_text_on_a_small_phone_breaks_no_button_and_covers_nothing(site, p
 def test_no_error_of_a_machine_is_shown(site, page):
     page.goto(f"{URL}/requests/{site.ask('shop')}")
     for method, words in (
-        ("create", "takes no signatures at the moment"),
+        ("create", "cannot accept approvals or rejections"),
         ("get", "cannot read the cluster now"),
     ):
         setattr(
@@ -221,7 +288,7 @@ def test_no_error_of_a_machine_is_shown(site, page):
             "navigator.credentials.get = async () => ({ response: { clientDataJSON: [123], authenticatorData: [] } })",
             "password manager",
         ),
-        ("delete Navigator.prototype.credentials", "This browser has no passkeys"),
+        ("delete Navigator.prototype.credentials", "does not support passkeys"),
     ):
         page.evaluate(f"() => {{ {fault} }}")
         button(page, "Reject").click()
@@ -233,14 +300,14 @@ def test_a_first_passkey_from_a_password_manager_that_hands_over_no_key(site, pe
     page.add_init_script("delete AuthenticatorAttestationResponse.prototype.getPublicKey")
     page.goto(f"{URL}/register")
     page.get_by_label("Your username").fill("Dora Müller")
-    button(page, "Make a passkey").click()
+    button(page, "Create a passkey").click()
     line = page.get_by_text("passkey-Dora-Muller").text_content()
     page.goto(URL)
     button(page, "Sign in with your passkey").click()
     says(page, "has not registered your new passkey yet")
     page.goto(f"{URL}/register")
     assert page.locator(".made pre").text_content() == line
-    expect(button(page, "Make a passkey")).to_be_hidden()
+    expect(button(page, "Create a passkey")).to_be_hidden()
     site.register("dora", line)
     page.get_by_text("Your team has registered it").wait_for()
     page.goto(URL)

@@ -3,17 +3,20 @@ reader.
 """
 
 import pytest
+from playwright.sync_api import expect
 
 from countersign.api.types import Requester
 from tests.browser.measuring import violations
 from tests.browser.people import PHONE
-from tests.features.web_ui._browser import FOCUSED, STATUS, URL, signed_in
+from tests.features.web_ui.site import STATUS, URL, sign_in
+
+FOCUSED = "document.activeElement"
 
 
 @pytest.fixture
 def dora(site, person):
     """Somebody with a small phone, who has signed in."""
-    return signed_in(site, person({**PHONE, "viewport": {"width": 320, "height": 568}}))
+    return sign_in(site, person({**PHONE, "viewport": {"width": 320, "height": 568}}))
 
 
 def test_what_a_signature_did_is_in_sight_and_in_focus(site, dora):
@@ -31,7 +34,7 @@ def test_what_a_signature_did_is_in_sight_and_in_focus(site, dora):
     page.get_by_text("Approved by dora.").wait_for()
     page.wait_for_function(f"{FOCUSED}.textContent === 'Approved by dora.'")
     assert page.locator(STATUS).evaluate(IN_SIGHT)
-    assert "Pending" not in page.locator("main").text_content()
+    assert "Pending" not in page.locator(".heading").text_content()
     assert violations(page) == []
 
 
@@ -52,7 +55,7 @@ def test_who_is_signed_out_in_the_middle_loses_no_word(site, dora):
     page.get_by_text("sign in on another tab").wait_for()
     page.context.add_cookies(cookies)
     page.get_by_role("button", name="Reject").click()
-    page.get_by_text("Rejected by dora.").wait_for()
+    page.locator(STATUS).get_by_text("Rejected by dora.").wait_for()
     assert site.comments == ["Billing is live."]
 
 
@@ -61,12 +64,11 @@ def test_a_list_that_changes_leaves_people_where_they_are(site, dora):
     name = "a-name-as-long-as-kubernetes-takes-it-" + "x" * 25
     site.ask(name, status={"eligibleReviewers": ["erin"]})
     page.goto(URL)
-    region = page.get_by_role("region")
-    region.focus()
-    region.evaluate("region => region.scrollLeft = 50")
+    link = page.get_by_role("link", name=name)
+    link.focus()
     site.ask("payments")
     page.get_by_role("link", name="Delete namespace payments").wait_for(timeout=10_000)
-    assert region.evaluate(f"region => [region === {FOCUSED}, region.scrollLeft]") == [True, 50]
+    assert link.evaluate(f"link => link === {FOCUSED}")
     assert page.locator("main > [role=status]").text_content().startswith("1 waiting")
 
 
@@ -76,14 +78,14 @@ def test_whoever_signs_for_several_still_reads_what_they_signed(site, dora):
         site.ask(name, requester=Requester(user, "kiro", ("kiro",), ("alice",)))
     page = dora.page
     page.goto(URL)
-    card = page.get_by_role("link", name="3 requests by kiro")
-    assert "Asked by: kiro-1, run by alice, and 2 more" in card.text_content()
-    card.click()
+    assert page.locator(".inbox li").count() == 3
+    page.get_by_role("link", name="3 requests by kiro").click()
+    page.get_by_role("button", name="Select the 3 without a warning").click()
     page.get_by_role("button", name="Approve").click()
     page.locator(STATUS).get_by_text("Approved by dora.").wait_for()
     assert "Delete namespace payments" in page.locator("ol").text_content()
-    page.get_by_role("link", name="What else waits").click()
-    page.get_by_role("heading", name="Nothing waits for you").wait_for()
+    page.get_by_role("link", name="Inbox").click()
+    page.get_by_role("heading", name="Nothing is waiting for you").wait_for()
 
 
 def test_whoever_is_not_signed_out_is_told(dora):
@@ -98,15 +100,15 @@ def test_whoever_is_not_signed_out_is_told(dora):
 
 @pytest.mark.parametrize(
     ("allowed", "told"),
-    [([], "Selected: copy it by hand"), (["clipboard-read", "clipboard-write"], "Copied")],
+    [([], "Selected. Copy it manually"), (["clipboard-read", "clipboard-write"], "Copied")],
 )
 def test_the_line_to_register_can_be_copied(site, person, allowed, told):
     page = person().page
     page.context.grant_permissions(allowed)
     page.goto(f"{URL}/register")
     page.get_by_label("Your username").fill("dora")
-    page.get_by_role("button", name="Make a passkey").click()
-    page.get_by_role("button", name="Copy the line").click()
+    page.get_by_role("button", name="Create a passkey").click()
+    page.get_by_role("button", name="Copy the public key").click()
     page.get_by_role("button", name=told).wait_for()
     assert page.evaluate("getSelection().toString()") == page.locator(".made pre").text_content()
 
@@ -115,9 +117,10 @@ def test_on_a_small_phone_no_word_is_broken_and_the_result_is_in_sight(site, dor
     heights = dora.page.locator("nav a").evaluate_all(
         "links => links.map(link => link.clientHeight)"
     )
-    assert heights == [48, 48, 48], "a line each"
+    assert heights == [40, 40, 40], "a line each"
     assert dora.page.evaluate("document.documentElement.scrollWidth") == 320
     site.ask("payments", status={"outcome": "Rejected", "message": "Rejected by erin."})
     dora.page.goto(f"{URL}/happened")
     dora.page.get_by_role("link", name="Delete namespace payments").scroll_into_view_if_needed()
-    assert dora.page.get_by_text("Rejected", exact=True).evaluate(IN_SIGHT)
+    expect(dora.page.get_by_text("Rejected", exact=True)).to_be_in_viewport(ratio=1)
+    assert dora.page.evaluate("document.documentElement.scrollWidth") == 320

@@ -6,6 +6,7 @@ import httpx
 import pytest
 
 from tests.browser.people import HOST
+from tests.controlplane import waiting
 from tests.features.web_ui.site import Site
 from tests.support.authenticator import SoftwareAuthenticator
 
@@ -32,7 +33,7 @@ def test_a_person_reads_a_page_and_a_program_json(site, address, status):
         "text/html; charset=utf-8",
     )
     assert "There is no such page." in shown.text
-    assert '<a href="/">What waits' in shown.text
+    assert 'href="/">Go to the inbox' in shown.text
     for accept in ("application/json", "*/*"):
         assert (get(accept).status_code, list(get(accept).json())) == (status, ["detail"])
 
@@ -48,7 +49,7 @@ def test_a_health_check_passes_and_reads_nothing(site, host):
 
 @pytest.mark.parametrize(
     ("host", "cause"),
-    [(f"{HOST}:8443", "port 443"), ("countersign-page.countersign.svc", "header Host")],
+    [(f"{HOST}:8443", "port 443"), ("countersign-page.countersign.svc", "Host header")],
 )
 def test_a_wrong_way_in_is_named(site, host, cause):
     assert cause in httpx.get(f"http://127.0.0.1:{site.port}/", headers={"host": host}).text
@@ -76,7 +77,8 @@ def test_people_are_found_by_their_username_and_see_what_can_come_back(site):
         },
     )
     shown = httpx.get(f"http://127.0.0.1:{site.local}/happened?person=Erin@example.com").text
-    assert '<a href="/requests/delete-crm">Can be brought back until 29 November' in shown
+    assert '<a href="/requests/delete-crm">' in shown
+    assert "Restorable until 29 November" in shown
 
 
 def test_the_last_signature_is_the_persons_and_not_the_passkeys(site):
@@ -85,5 +87,17 @@ def test_the_last_signature_is_the_persons_and_not_the_passkeys(site):
     site.register("dora", *phones, last_signed="2026-11-22T12:01:00Z")
     shown = httpx.get(f"http://127.0.0.1:{site.local}/passkeys", headers={"host": "localhost"}).text
     titles = re.findall(r"<th>([^<]*)", shown)
-    assert titles[:3] == ["Reviewer", "Last signed, with any key", "Passkey"]
+    assert titles[:3] == ["Reviewer", "Last review, with any key", "Passkey"]
     assert shown.count("<td>dora<td>2026-11-22 12:01:00 UTC<td><bdi>phone-") == 2
+
+
+def test_strangers_do_not_learn_the_name_of_the_cluster(site):
+    site.ask("shop")
+    waiting.until(lambda: site.book.cluster, "the cache was to see the request")
+    assert "prod-eu-1" in httpx.get(f"http://127.0.0.1:{site.local}/passkeys").text
+    for address in ("/", "/register", "/nothing"):
+        headers = {"host": HOST, "accept": "text/html"}
+        assert (
+            "prod-eu-1"
+            not in httpx.get(f"http://127.0.0.1:{site.port}{address}", headers=headers).text
+        )

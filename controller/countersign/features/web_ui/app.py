@@ -21,13 +21,15 @@ from countersign.api.outcomes import ReviewerVerdict
 from countersign.features.web_ui import session
 from countersign.features.web_ui.cache import Book
 from countersign.features.web_ui.middleware import Border
+from countersign.features.web_ui.rendering import static_file
 from countersign.features.web_ui.signing import Desk
-from countersign.features.web_ui.views import Views, Wanted, static_file
+from countersign.features.web_ui.views import Views, Wanted
 from countersign.kube.api import ApiError, Clock
-from countersign.kube.document import name_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
+from countersign.presentation.batches import is_batchable
 from countersign.presentation.printable import printable
+from countersign.presentation.request_view import read_request
 from countersign.signatures.passkey import Answer
 
 _log = logging.getLogger(__name__)
@@ -100,27 +102,22 @@ def application(
     @app.get("/")
     async def waiting(request: Request, search: _Search = "") -> Response:
         me = reader(request)
-        return closed(request) if me is None else views.waiting(me, search)
+        return closed(request) if me is None else views.render_inbox(me, search)
 
     @app.get("/requests/{name}")
     async def one(request: Request, name: str) -> Response:
         me = reader(request)
-        return closed(request) if me is None else views.requests(me, await desk.read([name]))
+        return closed(request) if me is None else views.render_review(me, await desk.read([name]))
 
     @app.get("/together/{name}")
     async def several(request: Request, name: str, search: _Search = "") -> Response:
         me = reader(request)
         if me is None:
             return closed(request)
-        names = next(
-            (
-                list(map(name_of, group))
-                for group in views.groups(me, search)
-                if name in map(name_of, group)
-            ),
-            [name],
-        )
-        return views.requests(me, await desk.read(names))
+        documents = await desk.read(views.find_batch(me, name, search))
+        # The cache may not know yet that a target looks like production.
+        batchable = [each for each in documents if is_batchable(read_request(each))]
+        return views.render_review(me, batchable or documents[:1])
 
     @app.get("/states")
     async def states(
@@ -147,7 +144,7 @@ def application(
     @app.get("/happened")
     async def happened(request: Request, wanted: Annotated[Wanted, Query()]) -> Response:
         me = reader(request)
-        return closed(request) if me is None else views.happened(me, wanted)
+        return closed(request) if me is None else views.render_history(me, wanted)
 
     @app.get("/passkeys")
     async def passkeys(request: Request) -> Response:
@@ -169,7 +166,7 @@ def application(
         cookie = session.begin(book, host, touch.at, touch.answer, clock.now())
         if not cookie:
             return _told(
-                "Nobody has registered this passkey here, or it has expired, or it took too long. Try again, or register it first.",
+                "Sign-in failed: this passkey is not registered here or has expired, or it took too long. Try again, or ask your platform team to register it.",
                 403,
             )
         response = JSONResponse({})
@@ -249,7 +246,7 @@ def _explain_errors(app: FastAPI, views: Views) -> None:
         return (
             _told(said, status)
             if request.method == "POST"
-            else views.show("fault.html", status, fault=said)
+            else views.show("error.html", status, fault=said)
         )
 
     @app.exception_handler(HTTPException)
@@ -260,19 +257,19 @@ def _explain_errors(app: FastAPI, views: Views) -> None:
         """
         if "text/html" not in request.headers.get("accept", ""):
             return await http_exception_handler(request, error)
-        return views.show("fault.html", error.status_code, fault="There is no such page.")
+        return views.show("error.html", error.status_code, fault="There is no such page.")
 
     @app.exception_handler(RequestValidationError)
     async def unreadable(request: Request, error: RequestValidationError) -> Response:
         fields = ", ".join(str(each["loc"][-1]) for each in error.errors())
         if request.method != "POST":
             return views.show(
-                "fault.html",
+                "error.html",
                 HTTPStatus.BAD_REQUEST,
-                fault=f"Nothing can be found by this: {fields}. Go back, and correct it.",
+                fault=f"These search fields are invalid: {fields}. Go back, and correct them.",
             )
         return _told(
-            f"The browser sent something that this page does not understand ({fields}). Load it again.",
+            f"The browser sent an invalid request ({fields}). Reload the page, and try again.",
             HTTPStatus.BAD_REQUEST,
         )
 

@@ -7,32 +7,29 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeVar
 
-from countersign.api.names import GROUP
 from countersign.api.outcomes import Outcome
-from countersign.kube.document import JsonObject, items, mapping, name_of, text
-from countersign.kube.times import parse_time
-from countersign.presentation.change_requests import (
-    asker_of,
-    change_of,
-    latest_rounds,
-    message_of,
-    outcome_of,
-)
+from countersign.api.retention import Retention
+from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.times import parse_time, render_time
+from countersign.presentation.change_requests import LEFT_OUT, select_latest_rounds
+from countersign.presentation.details import format_status_message
+from countersign.presentation.request_view import ApprovalView, RequestView, read_request
+from countersign.presentation.titles import format_title
 from countersign.signatures.ssh_key import KeyRefused, PublicKey, parse_public_key
 
 T = TypeVar("T")
 
-# Of a change: a list shows a request only if it has one. Of our own settings all lines count
-# (`fits_a_list`).
 _SHOWN_LINES: Final = 2
+"""Of a change, in the inbox."""
 
 
 class Entry(NamedTuple):
     """One change request."""
 
     name: str
-    created: str
+    created_at: datetime | None
     outcome: str
+    state: str
     message: str
     what: str
     namespace: str
@@ -40,11 +37,17 @@ class Entry(NamedTuple):
     """The agents, or the username."""
     username: str
     sponsors: tuple[str, ...]
-    signed: tuple[tuple[str, str], ...]
-    """For each signature that counts: who, and when."""
+    approvals: tuple[ApprovalView, ...]
     version: str
-    kept: str
-    """The sentence in the status."""
+    retention: Retention
+
+    @property
+    def approvers(self) -> list[str]:
+        return [approval.reviewer for approval in self.approvals]
+
+    @property
+    def created(self) -> str:
+        return render_time(self.created_at) if self.created_at else ""
 
 
 class Passkey(NamedTuple):
@@ -72,7 +75,7 @@ class Filter(NamedTuple):
 
     def matches(self, entry: Entry, aliases: Collection[str] = ()) -> bool:
         """`aliases`: the other names of the person, in small letters."""
-        people = (entry.username, *entry.sponsors, *(who for who, _ in entry.signed))
+        people = (entry.username, *entry.sponsors, *entry.approvers)
         return (
             self.agent.lower() in entry.asked_by.lower()
             and (
@@ -90,13 +93,15 @@ class Filter(NamedTuple):
 class Book:
     """Not thread-safe: one event loop."""
 
-    def __init__(self, host: str) -> None:
+    def __init__(self, host: str, cluster: str = "") -> None:
         self._host = host
+        self.cluster = cluster
+        """The cluster's name. If none is configured, it is taken from the first request."""
         self._entries: dict[str, Entry] = {}
-        self._waiting: dict[str, JsonObject] = {}
+        self._waiting: dict[str, RequestView] = {}
         self._passkeys: dict[str, tuple[Passkey, ...]] = {}
         self._names: dict[str, frozenset[str]] = {}
-        self._latest: Sequence[JsonObject] | None = None
+        self._latest: Sequence[RequestView] | None = None
 
     def take_request(self, event: str, document: JsonObject) -> None:
         name = name_of(document)
@@ -105,9 +110,11 @@ class Book:
         self._entries.pop(name, None)  # so that the latest change comes last
         if event == "DELETED":
             return
-        self._entries[name] = entry = _entry(document)
-        if entry.outcome == Outcome.PENDING:
-            self._waiting[name] = _short(document)
+        request = read_request(document)
+        self.cluster = self.cluster or request.cluster
+        self._entries[name] = _create_entry(request)
+        if request.is_pending:
+            self._waiting[name] = _trim_for_inbox(request)
 
     def take_reviewer(self, event: str, document: JsonObject) -> None:
         name = name_of(document)
@@ -150,18 +157,22 @@ class Book:
     def entry(self, name: str) -> Entry | None:
         return self._entries.get(name)
 
-    def waiting(self) -> Sequence[JsonObject]:
+    def waiting(self) -> Sequence[RequestView]:
         """The requests that people can sign, each in its latest round.
 
         The same list as before if nothing has changed.
         """
         if self._latest is None:
-            self._latest = list(latest_rounds(list(self._waiting.values())).values())
+            self._latest = select_latest_rounds(self._waiting.values())
         return self._latest
 
     def ended(self, wanted: Filter) -> Iterator[Entry]:
         """Those on which people have decided, or that expired. The newest come first."""
-        newest = sorted(self._entries.values(), key=lambda entry: entry.created, reverse=True)
+        newest = sorted(
+            self._entries.values(),
+            key=lambda entry: entry.created_at.timestamp() if entry.created_at else 0,
+            reverse=True,
+        )
         aliases = next(
             (names for names in self._names.values() if wanted.person.lower() in names),
             frozenset[str](),
@@ -180,59 +191,36 @@ class Book:
         )
 
 
-def _entry(document: JsonObject) -> Entry:
-    spec, requester = mapping(document, "spec"), mapping(document, "spec", "requester")
-    username = _one(text(requester, "username"))
+def _create_entry(request: RequestView) -> Entry:
+    target, requester = request.target, request.requester
     return Entry(
-        name=name_of(document),
-        created=text(document, "metadata", "creationTimestamp"),
-        outcome=_one(outcome_of(document)),
-        message=message_of(document),
-        what=change_of(document),
-        namespace=_one(_namespace(mapping(spec, "target"))),
-        asked_by=_one(asker_of(document)),
-        username=username,
-        sponsors=_one(tuple(items(requester, "sponsors"))),
-        signed=tuple(
-            (_one(text(each, "reviewer")), text(each, "at"))
-            for each in items(document, "status", "approvals")
-        ),
-        version=text(document, "metadata", "resourceVersion"),
-        kept=_one(text(document, "status", "kept")),
+        name=request.name,
+        created_at=request.created_at,
+        outcome=_one(request.outcome),
+        state=_one(request.state),
+        message=format_status_message(request),
+        what=format_title(request),
+        namespace=_one(target.name if target.is_namespace else target.namespace),
+        asked_by=_one(requester.short_name),
+        username=_one(requester.username),
+        sponsors=_one(requester.sponsors),
+        approvals=request.approvals,
+        version=request.resource_version,
+        retention=_one(request.retention),
     )
 
 
-def _namespace(target: JsonObject) -> str:
-    is_namespace = (text(target, "group"), text(target, "resource")) == ("", "namespaces")
-    return text(target, "name") if is_namespace else text(target, "namespace")
+def _trim_for_inbox(request: RequestView) -> RequestView:
+    """The statement and the reviewers' names take most of a request's memory.
 
-
-def _short(document: JsonObject) -> JsonObject:
-    """What a list needs of a request that waits.
-
-    Its statement and its names of people are most of it, and these are the same for many.
+    For a Countersign resource, every line decides whether it can be part of a batch.
     """
-    spec, status = mapping(document, "spec"), mapping(document, "status")
-    lines = items(spec, "change", "lines")
-    change = {
-        **mapping(spec, "change"),
-        "lines": lines if text(spec, "target", "group") == GROUP else lines[:_SHOWN_LINES],
-    }
-    able = _one(tuple(items(status, "eligibleReviewers")))
-    return {
-        "metadata": {
-            "name": name_of(document),
-            "annotations": mapping(document, "metadata", "annotations"),
-        },
-        "spec": {
-            **{key: value for key, value in spec.items() if key != "statement"},
-            "change": change,
-        },
-        "status": {
-            **{key: value for key, value in status.items() if key != "conditions"},
-            "eligibleReviewers": able,
-        },
-    }
+    lines = request.change_lines
+    if not request.target.is_countersign_resource:
+        lines = (*lines[:_SHOWN_LINES], *filter(LEFT_OUT.search, lines[_SHOWN_LINES:]))
+    return request._replace(
+        statement="", change_lines=lines, eligible_reviewers=_one(request.eligible_reviewers)
+    )
 
 
 @lru_cache(maxsize=4096)

@@ -26,7 +26,7 @@ _EXAMPLES: Final = """\
 def page_command(arguments: Sequence[str]) -> int:
     parser = command_parser(
         "page",
-        "Look at what waits and what happened, in your browser. Reviewers sign at the page's own address.",
+        "Open the web UI read-only through kubectl port-forward. To approve, reviewers use its public address.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -34,7 +34,7 @@ def page_command(arguments: Sequence[str]) -> int:
         type=int,
         default=0,
         metavar="NUMBER",
-        help="the port on this machine (any free one)",
+        help="the local port (default: any free one)",
     )
     options = parser.parse_args(arguments)
     kubectl, terminal = kubectl_of(options), Terminal()
@@ -46,8 +46,8 @@ def page_command(arguments: Sequence[str]) -> int:
     )
     if not found:
         raise CountersignError(
-            f"This cluster has no page. To run one, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
-            "At a terminal: kubectl countersign"
+            f"The web UI is not enabled in this cluster. To enable it, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
+            "To list pending requests in a terminal, run: kubectl countersign"
         )
     namespace = namespace_of(found[0])
     child_process.end_in_order()
@@ -65,7 +65,7 @@ def page_command(arguments: Sequence[str]) -> int:
             for line in forwarding.stdout:
                 if port := re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", line):
                     terminal.say(
-                        f"Open http://localhost:{port[1]} in your browser. Ctrl-C ends it."
+                        f"Open http://localhost:{port[1]} in your browser. Press Ctrl-C to stop."
                     )
             return forwarding.wait()
         except KeyboardInterrupt:

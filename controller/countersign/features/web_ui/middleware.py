@@ -98,20 +98,26 @@ class Border:
             return (
                 None
                 if scope["method"] in ("GET", "HEAD")
-                else (HTTPStatus.FORBIDDEN, f"Nobody signs here: open https://{self._host}")
+                else (
+                    HTTPStatus.FORBIDDEN,
+                    f"This port is read-only. To approve or reject, open https://{self._host}",
+                )
             )
         if host.removesuffix(":443") != self._host:
             return HTTPStatus.MISDIRECTED_REQUEST, (
-                f"This page is at https://{self._host}, at port 443: passkeys count at no other. "
-                "If you opened that address, tell your platform team: their proxy must pass the header Host on unchanged."
+                f"This page is at https://{self._host}, on port 443, and passkeys work at no other address. "
+                "If you opened that address, tell your platform team: their proxy must forward the Host header unchanged."
             )
         if scope["method"] not in ("GET", "HEAD"):
             if headers.get("origin") != f"https://{self._host}":
-                return HTTPStatus.FORBIDDEN, "Another site sent this."
+                return (
+                    HTTPStatus.FORBIDDEN,
+                    "This request was denied because it came from another site.",
+                )
             if not self._has_room():
                 return (
                     HTTPStatus.TOO_MANY_REQUESTS,
-                    "Too many signatures at once. Try again in a few seconds.",
+                    "Too many requests at once. Try again in a few seconds.",
                 )
         return None
 

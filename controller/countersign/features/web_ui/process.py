@@ -26,7 +26,8 @@ def run_page(settings: Settings) -> int:
 
 
 async def _serve(settings: Settings) -> int:
-    clock, api, book = SystemClock(), build_api(settings, "page"), Book(settings.page_host)
+    clock, api = SystemClock(), build_api(settings, "page")
+    book = Book(settings.page_host, settings.cluster_name)
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
     followed = {
         path_of("changerequests"): book.take_request,

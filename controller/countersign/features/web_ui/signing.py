@@ -24,6 +24,8 @@ from countersign.presentation.approvals import (
     under_another_name,
     why_refused,
 )
+from countersign.presentation.production import find_production_signs
+from countersign.presentation.request_view import read_request
 from countersign.signatures.passkey import Answer
 from countersign.signatures.ssh_signature import wrap
 from countersign.signatures.statement_list import line_of, render_list
@@ -70,6 +72,16 @@ def challenge(requests: Sequence[JsonObject], verdict: ReviewerVerdict) -> bytes
     )
 
 
+def _check_batch(documents: Sequence[JsonObject]) -> None:
+    """Raises SigningError. The operator may have read a target's labels after the page was opened."""
+    for request in map(read_request, documents):
+        if find_production_signs(request):
+            raise SigningError(
+                f"Nothing was approved: {request.target.full_name} looks like production, so it cannot be part of a batch. "
+                "Deselect it, and review it separately."
+            )
+
+
 class Desk:
     def __init__(self, api: Api, book: Book, clock: Clock) -> None:
         self._api, self._book, self._clock = api, book, clock
@@ -77,14 +89,14 @@ class Desk:
     async def read(self, names: Sequence[str]) -> Sequence[JsonObject]:
         """The change requests as they are now. Raises SigningError if one is gone, and ApiError."""
         if not all(map(_NAME.fullmatch, names)):  # it becomes a part of a path
-            raise SigningError("This is no name of a change request.")
+            raise SigningError("This is not a valid name of a change request. Check the address.")
         try:
             return await _at_once(
                 [partial(self._api.get, f"{API_ROOT}/changerequests/{name}") for name in names]
             )
         except NotFoundError:
             raise SigningError(
-                "This change request is gone: ended requests are kept for some days only."
+                "This change request does not exist. Check the address; ended requests are deleted after some days."
             ) from None
 
     async def sign(
@@ -104,7 +116,10 @@ class Desk:
         `as_list`: the passkey has signed a list, even if the person has left out all requests but
         one.
         """
-        text, lines = _text(await self.read(names), as_list=as_list)
+        documents = await self.read(names)
+        if (as_list or names[1:]) and verdict is not ReviewerVerdict.REJECT:
+            _check_batch(documents)
+        text, lines = _text(documents, as_list=as_list)
         confirms = verdict is ReviewerVerdict.CONFIRM
         passkeys = [
             passkey
@@ -119,8 +134,8 @@ class Desk:
         )
         if not signature:
             raise SigningError(
-                "This signature does not fit what you read: a request has changed, or the passkey is not one of yours. "
-                "Load the page again, read it, and sign once more."
+                "Nothing was recorded, because the signature does not match: a request has changed, or the passkey is not yours. "
+                "Reload the page, and review it again."
             )
         creations = [
             partial(self._create, name, reviewer, verdict, comment, signature, lines)
@@ -138,7 +153,7 @@ class Desk:
         if not faults:
             return said
         name, fault = next(iter(faults.items()))
-        return f"Signed {len(taken)} of {len(names)}. {said} Not signed: {name}{', and others' * (len(faults) > 1)}. {fault}"
+        return f"Your review was recorded for {len(taken)} of {len(names)} requests. {said} Not recorded: {name}{', and others' * (len(faults) > 1)}. {fault}"
 
     async def _create(
         self,
@@ -161,7 +176,7 @@ class Desk:
             return (
                 why_refused(str(error))
                 if error.status
-                else "The cluster did not answer. If your signature does not show here soon, sign again."
+                else "The cluster did not answer. If your review does not appear here soon, try again."
             )
         return ""
 
@@ -183,7 +198,7 @@ class Desk:
         messages = {entry.outcome: entry.message for entry in counted}
         return (
             " ".join(messages.values())
-            or "Signed. The operator has not counted it yet: look again in a moment."
+            or "Your review is recorded, but the operator has not counted it yet. Check again in a moment."
         )
 
     def _is_counted(self, name: str, reviewer: str, verdict: ReviewerVerdict) -> bool:
@@ -192,7 +207,7 @@ class Desk:
         if entry is None or entry.outcome not in (Outcome.PENDING, Outcome.APPROVED):
             return True
         if verdict is ReviewerVerdict.APPROVE:
-            return reviewer in (who for who, _ in entry.signed)
+            return reviewer in entry.approvers
         return verdict is ReviewerVerdict.CONFIRM and entry.outcome == Outcome.APPROVED
 
 

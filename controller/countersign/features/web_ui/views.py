@@ -1,64 +1,42 @@
-"""Makes HTML of what the page knows.
+"""Selects what each page of the web UI shows."""
 
-All text is escaped, and text from strangers cannot reverse or hide other text.
-"""
-
-import hashlib
 from base64 import b64encode
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import datetime
-from functools import cache, partial
-from importlib.resources import files
+from functools import partial
 from itertools import islice
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, NamedTuple
 from urllib.parse import urlencode
 
 from fastapi.responses import HTMLResponse, Response
-from jinja2 import Environment, PackageLoader, StrictUndefined
-from markupsafe import Markup
 from pydantic import BaseModel, Field
 
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.features.web_ui.cache import Book, Filter
+from countersign.features.web_ui.rendering import create_environment
 from countersign.features.web_ui.signing import challenge, to_sign
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, items, name_of, text
-from countersign.presentation.change_requests import (
-    asker_of,
-    can_confirm,
-    can_sign,
-    change_of,
-    ends,
-    in_short,
-    message_of,
-    missing_of,
-    outcome_of,
-    signed_of,
-    signers_of,
-    time_left,
-    together,
-)
+from countersign.kube.document import JsonObject
+from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
+from countersign.presentation.change_requests import in_short
+from countersign.presentation.contents import list_resource_rows, may_hold_only_secrets
+from countersign.presentation.details import format_status_message, format_time_left, list_details
 from countersign.presentation.facts import (
-    Fact,
-    about_the_fate,
-    about_the_target,
-    asked_by,
-    deciding,
-    details,
-    facts_of_all,
-    lost_with_each,
-    reason_of,
-    rows_of,
-    title_of,
-    title_of_all,
+    format_requester,
+    label_usage,
+    list_key_facts,
+    quote_reason,
 )
 from countersign.presentation.printable import printable
-from countersign.presentation.recoverability import Fate, back_until, fate_of
-from countersign.presentation.severity import gravest_first, names_to_type, needs_name, rank
+from countersign.presentation.recoverability import format_deadline
+from countersign.presentation.request_view import RequestView, read_request
+from countersign.presentation.severity import requires_typed_name, sort_by_severity
+from countersign.presentation.summary import list_flags, summarize_effect
+from countersign.presentation.text import Line
+from countersign.presentation.timeline import build_timeline
+from countersign.presentation.titles import format_title
 
 _MOST_SHOWN: Final = 100
-_ON_A_CARD: Final = 5
 
 
 class Wanted(BaseModel):
@@ -71,159 +49,123 @@ class Wanted(BaseModel):
     skip: Annotated[int, Field(ge=0, le=1_000_000)] = 0
 
 
+class _Inbox(NamedTuple):
+    """The pending requests as one reviewer sees them, the most severe first."""
+
+    mine: Sequence[RequestView]
+    batches: Sequence[Sequence[RequestView]]
+    others: Sequence[RequestView]
+
+
+class _InboxRow(NamedTuple):
+    request: RequestView
+    title: str
+    usage: str
+    flags: Sequence[str]
+    effect: Line
+    reason: str
+    time_left: str
+
+
 class Views:
-    """`me` is the Reviewer who looks, or "" for somebody who may only look."""
+    """`me` is the Reviewer who is signed in, or "" for read-only access."""
 
     def __init__(self, book: Book, clock: Clock, host: str) -> None:
-        self._book, self._clock, self._host = book, clock, host
-        self._waiting: Sequence[JsonObject] = ()
-        self._groups: dict[str, Sequence[Sequence[JsonObject]]] = {}
-        self._templates = Environment(
-            loader=PackageLoader("countersign.features.web_ui"),
-            autoescape=True,
-            undefined=StrictUndefined,
-            finalize=lambda value: (
-                value if isinstance(value, Markup) or value is None else printable(str(value))
-            ),
-            trim_blocks=True,
-            lstrip_blocks=True,
-        )
-        self._templates.globals.update(
-            static=_address, host=host, me="", names_to_type=names_to_type, name_of=name_of
-        )
-        self._templates.filters.update(
-            moment=lambda time: time.replace("T", " ").replace("Z", " UTC")
-        )
+        self._book, self._clock = book, clock
+        self._pending: Sequence[RequestView] = ()
+        self._inboxes: dict[str, _Inbox] = {}
+        self._templates = create_environment(host)
 
     def show(self, template: str, status: int = 200, **parts: Any) -> Response:
-        return HTMLResponse(self._templates.get_template(template).render(**parts), status)
+        """Without `me`, the visitor is a stranger, who does not learn the cluster's name."""
+        may_read = "me" in parts
+        cluster = self._book.cluster if may_read else ""
+        page = self._templates.get_template(template)
+        return HTMLResponse(page.render(may_read=may_read, cluster=cluster, **parts), status)
 
-    def groups(self, me: str, search: str = "") -> Sequence[Sequence[JsonObject]]:
-        """What waits for this person: each group can be read and signed at once.
+    def find_batch(self, me: str, name: str, search: str) -> list[str]:
+        """The names in the batch that contains this request; only its own if there is none."""
+        batches = ([each.name for each in batch] for batch in self._get_inbox(me, search).batches)
+        return next((names for names in batches if name in names), [name])
 
-        The gravest come first.
-        """
-        waiting = self._book.waiting()
-        if waiting is not self._waiting:
-            self._waiting = waiting
-            self._groups.clear()
-        if me not in self._groups:
-            others = [
-                request
-                for request in waiting
-                if can_sign(me, request) and me not in signers_of(request)
-            ]
-            own = [request for request in waiting if can_confirm(me, request)]
-            self._groups[me] = [*self._grouped(own), *self._grouped(others)]
-        if not search:
-            return self._groups[me]
-        return self._gravest_first(
-            filter(None, (_found(group, search) for group in self._groups[me]))
+    def _get_inbox(self, me: str, search: str) -> _Inbox:
+        pending = self._book.waiting()
+        if pending is not self._pending:
+            self._pending = pending
+            self._inboxes.clear()
+        if me not in self._inboxes:
+            self._inboxes[me] = _build_inbox(me, pending, self._clock.now())
+        mine, batches, others = self._inboxes[me]
+        matching = (_search(batch, search) for batch in batches)
+        return _Inbox(
+            _search(mine, search), [each for each in matching if each[1:]], _search(others, search)
         )
 
-    def _grouped(self, mine: Sequence[JsonObject]) -> Sequence[Sequence[JsonObject]]:
-        grouped = together(mine)
-        told = {name_of(request) for group in grouped for request in group}
-        return self._gravest_first(
-            [*grouped, *([request] for request in mine if name_of(request) not in told)]
-        )
-
-    def _gravest_first(
-        self, groups: Iterable[Sequence[JsonObject]]
-    ) -> Sequence[Sequence[JsonObject]]:
-        now = self._clock.now()
-        return sorted(
-            (gravest_first(group, now) for group in groups),
-            key=lambda group: (rank(group[0], now), ends(group[0])),
-        )
-
-    def waiting(self, me: str, search: str = "") -> Response:
-        now, groups = self._clock.now(), self.groups(me, search)
-        mine = {name_of(request) for group in groups for request in group}
-        others = sorted(
-            (
-                request
-                for request in _found(self._book.waiting(), search)
-                if name_of(request) not in mine
-            ),
-            key=ends,
-        )
-        rows = [_card(group, search, now) for group in groups[:_MOST_SHOWN]]
-        table = [
-            {
-                "name": name_of(request),
-                "what": change_of(request),
-                "fate": fate_of(request, now) or Fate(),
-                "signed": signed_of(request),
-                "able": in_short(missing_of(request), 5),
-                "left": time_left(request, now),
-            }
-            for request in others[:_MOST_SHOWN]
-        ]
+    def render_inbox(self, me: str, search: str = "") -> Response:
+        now, inbox = self._clock.now(), self._get_inbox(me, search)
+        query = f"?{urlencode({'search': search})}" if search else ""
         return self.show(
-            "waiting.html",
+            "inbox.html",
             me=me,
             search=search,
-            rows=rows,
-            more=len(groups) - len(rows),
-            others=table,
-            more_others=len(others) - len(table),
+            mine=_list_rows(inbox.mine, now),
+            others=_list_rows(inbox.others, now),
+            batches=[
+                {"title": format_batch_title(batch), "address": f"/together/{batch[0].name}{query}"}
+                for batch in inbox.batches[:_MOST_SHOWN]
+            ],
         )
 
-    def requests(self, me: str, found: Sequence[JsonObject]) -> Response:
-        """One request, or several that one signature covers.
-
-        Raises CountersignError if a statement is forged.
-        """
-        now, first = self._clock.now(), found[0]
-        outcomes = set(map(outcome_of, found))
-        signed = all(me in signers_of(request) for request in found)
-        able = bool(me) and all(can_sign(me, request) for request in found)
-        own = all(can_confirm(me, request) for request in found)
-        signs = able and any(not passkey.confirms for passkey in self._book.passkeys(now, me))
+    def render_review(self, me: str, documents: Sequence[JsonObject]) -> Response:
+        """One request, or a batch. Raises CountersignError if a statement is forged."""
+        now, requests = self._clock.now(), list(map(read_request, documents))
+        first, outcomes = requests[0], {each.outcome for each in requests}
+        has_approved = all(me in each.approvers for each in requests)
+        is_eligible = bool(me) and all(each.is_eligible(me) for each in requests)
+        is_own = all(each.awaits_confirmation_by(me) for each in requests)
+        can_sign = is_eligible and any(not key.confirms for key in self._book.passkeys(now, me))
         verdicts = {
-            ReviewerVerdict.REJECT: signs and bool(outcomes & {Outcome.PENDING, Outcome.APPROVED}),
-            ReviewerVerdict.APPROVE: signs and Outcome.PENDING in outcomes and not signed,
-            ReviewerVerdict.CONFIRM: own and Outcome.PENDING in outcomes,
+            ReviewerVerdict.REJECT: can_sign and outcomes & {Outcome.PENDING, Outcome.APPROVED},
+            ReviewerVerdict.APPROVE: can_sign and Outcome.PENDING in outcomes and not has_approved,
+            ReviewerVerdict.CONFIRM: is_own and Outcome.PENDING in outcomes,
         }
-        username = text(first, "spec", "requester", "username")
-        before = Counter(
-            entry.outcome for entry in self._book.asked_before(username, name_of(first))
-        )
-        told = ", ".join(f"{count} {outcome}" for outcome, count in before.items()) or "nothing"
+        is_pending = outcomes == {Outcome.PENDING}
         parts: dict[str, Any]
-        if len(found) == 1:
-            parts = {
-                "title": title_of(first),
-                "request": first,
-                "facts": deciding(first, now),
-                "details": details(first, now, told),
-            }
+        if requests[1:]:
+            batch = describe_batch(requests, now)
+            template, parts = "batch.html", {"title": batch.title, "batch": batch}
         else:
-            parts = {
-                "title": title_of_all(found),
-                "rows": rows_of(found, now),
-                "facts": facts_of_all(found, now),
-            }
-            parts["lost"] = lost_with_each(found, now)
+            template, parts = "request.html", self._describe_request(first, now)
         return self.show(
-            "request.html" if len(found) == 1 else "together.html",
+            template,
             **parts,
             me=me,
-            needs_name=partial(needs_name, now=now),
-            version=text(first, "metadata", "resourceVersion"),
-            names=list(map(name_of, found)),
-            text=to_sign(found),
+            names=[each.name for each in requests],
+            names_to_type={each.name for each in requests if _asks_for_name(each, now)},
+            version=first.resource_version,
+            text=to_sign(documents),
             challenges={
-                verdict.value: b64encode(challenge(found, verdict)).decode("ascii")
-                for verdict, may in verdicts.items()
-                if may
+                verdict.value: b64encode(challenge(documents, verdict)).decode("ascii")
+                for verdict, is_offered in verdicts.items()
+                if is_offered
             },
-            message="" if outcomes == {Outcome.PENDING} and not signed else message_of(first),
-            able=able,
-            can=in_short(items(first, "status", "eligibleReviewers")),
-            waits=outcomes == {Outcome.PENDING},
+            message="" if is_pending and not has_approved else format_status_message(first),
+            is_eligible=is_eligible,
+            eligible=in_short(first.eligible_reviewers or ()),
+            is_pending=is_pending,
         )
+
+    def _describe_request(self, request: RequestView, now: datetime) -> dict[str, Any]:
+        others = self._book.asked_before(request.requester.username, request.name)
+        return {
+            "title": format_title(request),
+            "request": request,
+            "usage": label_usage(request),
+            "facts": list_key_facts(request, now),
+            "resources": list_resource_rows(request),
+            "details": list_details(request, (entry.state for entry in others), now),
+            "timeline": build_timeline(request, now),
+        }
 
     def states(self, me: str, names: Sequence[str]) -> JsonObject:
         """For each request that still exists: its version, its message, and whether this person can
@@ -233,82 +175,69 @@ class Views:
             entry.name: {
                 "version": entry.version,
                 "message": printable(entry.message),
-                "waits": entry.outcome == Outcome.PENDING and me not in dict(entry.signed),
+                "waits": entry.outcome == Outcome.PENDING and me not in entry.approvers,
                 "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
             }
             for entry in filter(None, map(self._book.entry, names))
         }
 
-    def happened(self, me: str, wanted: Wanted) -> Response:
+    def render_history(self, me: str, wanted: Wanted) -> Response:
         found = self._book.ended(Filter(wanted.agent, wanted.person, wanted.namespace, wanted.day))
         entries = list(islice(found, wanted.skip, wanted.skip + _MOST_SHOWN + 1))
         return self.show(
-            "happened.html",
+            "history.html",
             me=me,
             entries=entries[:_MOST_SHOWN],
             wanted=wanted,
             more=len(entries) > _MOST_SHOWN,
             step=_MOST_SHOWN,
-            back_until=partial(back_until, now=self._clock.now()),
+            deadline=partial(format_deadline, now=self._clock.now()),
         )
 
 
-def _card(group: Sequence[JsonObject], search: str, now: datetime) -> JsonObject:
-    """One request in the list, or the first of several."""
-    first, askers = group[0], Fact("Asked by", [_first(list(dict.fromkeys(map(asked_by, group))))])
-    left = time_left(min(group, key=ends), now)
-    if len(group) == 1:
-        target = [
-            fact._replace(lines=[in_short(fact.lines, 1, "; ")])
-            for fact in about_the_target(first, now)
-            if fact.lines
-        ]
-        facts = [*target, askers, *about_the_fate(first, now)]
-        return {
-            "address": f"/requests/{name_of(first)}",
-            "title": title_of(first),
-            "rows": (),
-            "more": 0,
-            "facts": facts,
-            "left": left,
-        }
-    return {
-        "address": f"/together/{name_of(first)}"
-        + (f"?{urlencode({'search': search})}" if search else ""),
-        "title": title_of_all(group),
-        "rows": list(islice(rows_of(group, now), _ON_A_CARD)),
-        "more": len(group[_ON_A_CARD:]),
-        "facts": [
-            askers,
-            lost_with_each(group, now),
-            *(fact for fact in facts_of_all(group, now) if fact.when),
-        ],
-        "left": left,
-    }
+def _asks_for_name(request: RequestView, now: datetime) -> bool:
+    """One tap is easier than a typed command, so the web UI also asks for a namespace that only
+    looks empty.
+    """
+    return requires_typed_name(request, now) or may_hold_only_secrets(request)
 
 
-def _first(names: Sequence[str]) -> str:
-    return names[0] if len(names) == 1 else f"{names[0]}, and {len(names) - 1} more"
+def _build_inbox(me: str, pending: Iterable[RequestView], now: datetime) -> _Inbox:
+    own: list[RequestView] = []
+    mine: list[RequestView] = []
+    others: list[RequestView] = []
+    for request in sort_by_severity(sorted(pending, key=lambda each: each.expires_at), now):
+        if request.awaits_confirmation_by(me):
+            own.append(request)
+        else:
+            (mine if me and request.awaits_approval_by(me) else others).append(request)
+    batches = [*group_into_batches(own), *group_into_batches(mine)]
+    return _Inbox([*own, *mine], [sort_by_severity(batch, now) for batch in batches], others)
 
 
-def _found(requests: Sequence[JsonObject], search: str) -> Sequence[JsonObject]:
-    """Those that have each word of the search in their name, target, requester or reason."""
+def _list_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
+    rows = [
+        _InboxRow(
+            request,
+            format_title(request),
+            label_usage(request),
+            list_flags(request, now),
+            summarize_effect(request, now),
+            quote_reason(request),
+            format_time_left(request, now),
+        )
+        for request in requests[:_MOST_SHOWN]
+    ]
+    return {"rows": rows, "total": len(requests)}
+
+
+def _search(requests: Sequence[RequestView], search: str) -> Sequence[RequestView]:
+    """Those that have each word of the search in their name, title, requester or reason."""
     words = search.casefold().split()
 
-    def fits(request: JsonObject) -> bool:
-        said = " ".join(
-            say(request) for say in (name_of, change_of, asker_of, asked_by, reason_of)
-        ).casefold()
-        return all(word in said for word in words)
+    def matches(request: RequestView) -> bool:
+        fields = (request.name, format_title(request), format_requester(request), request.reason)
+        text = " ".join((*fields, request.requester.username)).casefold()
+        return all(word in text for word in words)
 
-    return list(filter(fits, requests)) if words else requests
-
-
-@cache
-def static_file(name: str) -> bytes:
-    return files("countersign.features.web_ui").joinpath("static", name).read_bytes()
-
-
-def _address(name: str) -> str:
-    """With a digest, so that browsers keep a file until it changes."""
-    return f"/static/{name}?{hashlib.sha256(static_file(name)).hexdigest()[:12]}"
+    return list(filter(matches, requests)) if words else requests

@@ -12,14 +12,14 @@ class Told extends Error {}
 
 function passkeys() {
   if (navigator.credentials?.get && window.PublicKeyCredential) return navigator.credentials;
-  throw new Told("This browser has no passkeys. Open the link in Safari, Chrome, Edge or Firefox.");
+  throw new Told("This browser does not support passkeys. Open the link in Safari, Chrome, Edge or Firefox.");
 }
 
 async function touch(challenge) {
   const { response } = await passkeys().get({ publicKey: { challenge, rpId: location.hostname, userVerification: "required" } });
   const fits = /^\{"type":"webauthn.get","challenge":"[\w-]+","origin":/.test(atob(encode(response.clientDataJSON))); // as OpenSSH demands
   const verified = new Uint8Array(response.authenticatorData)[32] & 4;
-  if (!fits || !verified) throw new Told("Countersign cannot verify this password manager's passkeys. Update it, or make a passkey on your phone.");
+  if (!fits || !verified) throw new Told("Countersign cannot verify this password manager's passkeys. Update it, or create a passkey on your phone.");
   return {
     client_data: encode(response.clientDataJSON),
     authenticator_data: encode(response.authenticatorData),
@@ -35,7 +35,7 @@ async function post(path, body) {
     keepalive: true, // also while the page closes
   }).catch(() => null);
   const told = await answer?.json().catch(() => null); // a proxy may answer with its own page, also with 200
-  if (!told) throw new Told("Countersign did not answer. Try again in a moment, or load the page again.");
+  if (!told) throw new Told("Countersign did not answer. Try again in a moment, or reload the page.");
   if (!answer.ok) throw new Told(told.said);
   return told.said ?? "";
 }
@@ -47,7 +47,7 @@ const inLocalTime = text =>
 const said = one(".said[role=status]");
 function show(text, failed = false) {
   said.textContent = inLocalTime(text);
-  said.classList.toggle("grave", failed);
+  said.classList.toggle("failed", failed);
 }
 
 // What sticks to the lower edge is in sight already: scrolling to it would take the target's name off the screen.
@@ -98,7 +98,7 @@ onSubmit("form.sign-in", async form => {
   const { at, challenge } = (fresh ?? form).dataset;
   await post("/sign-in", { at, ...(await touch(decode(challenge))) }).catch(async error => {
     if (!remembered() || (await counts()) !== false) throw error;
-    throw new Told("Your team has not registered your new passkey yet. Do not make another: “Make a passkey” shows the line to send them.");
+    throw new Told("Your team has not registered your new passkey yet. Do not create another: “Create a passkey” shows the public key to send them.");
   });
   if (remembered() && (await counts())) remembered(null);
   location.reload();
@@ -131,12 +131,11 @@ function count() {
 }
 
 function checkNames(places) {
-  one(".targets")?.classList.add("asking");
   for (const input of places.flatMap(place => [...place.querySelectorAll(".name input")])) {
     const typed = input.value.trim();
     if (typed === input.dataset.short || typed === input.dataset.long) continue;
-    const missing = `To approve, type the name of the target${rows.length ? ", or leave it out" : ""}.`;
-    throw new Told(typed ? "That is not the target's name. Is this the target that you mean?" : missing, { cause: input });
+    const missing = `To approve, type the name of the target${rows.length ? ", or deselect it" : ""}.`;
+    throw new Told(typed ? "That is not the target's name. Check that this is the target you mean." : missing, { cause: input });
   }
 }
 
@@ -162,7 +161,7 @@ async function stands() {
 onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   const some = chosen(verdict);
   const as_list = rows.length > 0;
-  if (as_list && !some.length) throw new Told("Tick at least one request.");
+  if (as_list && !some.length) throw new Told("Select at least one request.");
   if (verdict === "Approve") checkNames(as_list ? some : [form]);
   const challenge = decode(dataset.challenge); // it ends with the digest of the text
   if (as_list) challenge.set(new Uint8Array(await crypto.subtle.digest("SHA-512", new TextEncoder().encode(listOf(some)))), challenge.length - 64);
@@ -173,7 +172,7 @@ onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   try {
     const answer = await touch(challenge);
     if (verdict === "Approve" && !(await stands())) return "Undone. Nothing was sent.";
-    show("Signed. Counting…");
+    show("Recording your review…");
     const told = await post("/sign", { ...signed, ...answer });
     if (form.comment) form.comment.value = ""; // it would be sent again with a rejection
     await follow(form);
@@ -224,6 +223,10 @@ async function keepFollowing(form) {
   });
   if (rows.length) {
     form.addEventListener("change", count);
+    one(".select")?.addEventListener("click", () => {
+      for (const row of rows) if ("harmless" in box(row).dataset && takes(row, "Approve")) box(row).checked = true;
+      count();
+    });
     count();
   }
   setInterval(() => (form.dataset.version = ""), 60_000); // "just now" and the time left grow old
@@ -272,7 +275,7 @@ function pointOf(response) {
   const key = new Uint8Array(response.getPublicKey?.() ?? []);
   if (key.length === 91) return key.slice(-65);
   const found = /\x21\x58\x20(.{32})\x22\x58\x20(.{32})/s.exec(atob(encode(response.attestationObject)));
-  if (!found) throw new Told("Countersign cannot use this kind of passkey. Make one on your phone, or on a security key.");
+  if (!found) throw new Told("Countersign cannot use this kind of passkey. Create one on your phone, or on a security key.");
   return decode(btoa(`\x04${found[1]}${found[2]}`));
 }
 
@@ -307,10 +310,10 @@ one(".copy")?.addEventListener("click", async ({ target }) => {
   const line = one(".made pre");
   getSelection().selectAllChildren(line);
   const copied = navigator.clipboard.writeText(line.textContent); // some browsers, and some companies, forbid it
-  target.textContent = await copied.then(() => "Copied", () => "Selected: copy it by hand");
+  target.textContent = await copied.then(() => "Copied", () => "Selected. Copy it manually");
 });
 
-one("[data-post]")?.addEventListener("click", async ({ target }) => {
+one("[data-post]")?.addEventListener("click", async ({ currentTarget: target }) => {
   await post(target.dataset.post, {}).then(() => location.reload(), error => alert(error.message));
 });
 
@@ -323,11 +326,8 @@ if (live) {
     const fresh = page?.querySelector("[data-live]");
     if (!fresh || fresh.innerHTML === live.innerHTML) return;
     const focused = live.contains(document.activeElement) && document.activeElement;
-    const scrolled = live.querySelector(".wide")?.scrollLeft;
     live.replaceChildren(...fresh.childNodes);
-    const table = live.querySelector(".wide");
-    if (table) table.scrollLeft = scrolled;
-    const same = focused && [...live.querySelectorAll("a, .wide")].find(each => each.getAttribute("href") === focused.getAttribute("href"));
+    const same = focused && [...live.querySelectorAll("a")].find(each => each.getAttribute("href") === focused.getAttribute("href"));
     if (focused) (same ?? live.parentElement).focus({ preventScroll: true });
     if (document.title !== page.title) document.title = live.previousElementSibling.textContent = page.title; // it is read out
   }, 5000);

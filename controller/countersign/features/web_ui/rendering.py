@@ -1,0 +1,79 @@
+"""The templates' environment and the static files.
+
+All text is escaped, and no text from a requester can reverse or hide other text.
+"""
+
+import hashlib
+from datetime import UTC, datetime
+from functools import cache
+from importlib.resources import files
+from typing import Final
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+from markupsafe import Markup
+
+from countersign.kube.times import render_time
+from countersign.kube.words import listed
+from countersign.presentation.details import format_progress
+from countersign.presentation.diff import split_change_line
+from countersign.presentation.printable import printable
+from countersign.presentation.production import looks_like_production
+from countersign.presentation.severity import list_accepted_names
+from countersign.presentation.text import Alert, Code, Muted, Strong
+from countersign.presentation.titles import split_title
+
+_PACKAGE: Final = "countersign.features.web_ui"
+
+
+def create_environment(host: str) -> Environment:
+    environment = Environment(
+        loader=PackageLoader(_PACKAGE),
+        autoescape=True,
+        undefined=StrictUndefined,
+        finalize=lambda value: (
+            value if isinstance(value, Markup) or value is None else printable(str(value))
+        ),
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    environment.globals.update(
+        static=_format_static_url,
+        host=host,
+        me="",
+        section="",
+        format_progress=format_progress,
+        list_accepted_names=list_accepted_names,
+        listed=listed,
+        split_title=split_title,
+    )
+    environment.filters.update(
+        moment=lambda time: time.replace("T", " ").replace("Z", " UTC"),
+        rfc3339=render_time,
+        short_time=_format_short_time,
+        byte_length=lambda text: len(text.encode("utf-8", "replace")),
+        split_change_line=split_change_line,
+    )
+    environment.tests.update(
+        alert=lambda part: isinstance(part, Alert),
+        strong=lambda part: isinstance(part, Strong),
+        code=lambda part: isinstance(part, Code),
+        muted=lambda part: isinstance(part, Muted),
+        production=looks_like_production,
+    )
+    return environment
+
+
+@cache
+def static_file(name: str) -> bytes:
+    return files(_PACKAGE).joinpath("static", name).read_bytes()
+
+
+@cache
+def _format_static_url(name: str) -> str:
+    """With a digest, so that browsers cache a file until it changes."""
+    return f"/static/{name}?{hashlib.sha256(static_file(name)).hexdigest()[:12]}"
+
+
+def _format_short_time(time: datetime) -> str:
+    utc = time.astimezone(UTC)
+    return f"{utc.day} {utc:%b, %H:%M} UTC"
