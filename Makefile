@@ -28,7 +28,7 @@ TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test essential test-all test-kind up down logs demo bench docs samples recording
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz control-plane e2e jailbreak conformance chaos test essential test-all test-kind up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -156,6 +156,9 @@ samples: control-plane ## Runs the manual's commands, and writes their real outp
 
 recording: venv ## The demo as docs/demo.cast (asciinema plays it) and docs/demo.svg
 	@$(PY) -m tests.demo record
+
+screenshots: venv ## The pictures of the web UI in docs/images
+	@$(PY) -m tests.browser.screenshots
 
 bench: venv ## What a decision costs, what an agent waits for a refusal, what others pay
 	@$(PY) -m tests.bench
