@@ -365,6 +365,95 @@ spec:
                     maxItems: 8
                     type: array
                     x-kubernetes-list-type: atomic
+                  modifiedBy:
+                    description: The agent that last wrote the target, if one has.
+                    maxLength: 63
+                    type: string
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: Up to 16 labels of the target, preferring those that look like production. Absent if they could not be read.
+                    maxProperties: 16
+                    type: object
+                  namespaceLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: Up to 16 labels of the namespace that contains the target.
+                    maxProperties: 16
+                    type: object
+                  labelChanges:
+                    description: Labels of the target or its namespace that agents have changed, as far back as the history reaches.
+                    items:
+                      description: A label that an agent has changed, according to the history.
+                      properties:
+                        agent:
+                          description: The AgentIdentity that made the update.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        at:
+                          description: When the update was recorded.
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - rule: self.matches("^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$")
+                            message: write a time in UTC, such as 2027-11-01T00:00:00Z
+                          - message: there is no such day or hour
+                            rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
+                        onNamespace:
+                          default: false
+                          description: Whether the label is on the target's namespace.
+                          type: boolean
+                        key:
+                          description: The label's key. Empty if the operator could not read what the update changed.
+                          maxLength: 317
+                          type: string
+                        old:
+                          maxLength: 63
+                          type: string
+                          description: The previous value. Absent if the label was added.
+                        new:
+                          maxLength: 63
+                          type: string
+                          description: The current value. Absent if the label was removed.
+                      required:
+                      - agent
+                      - at
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  objectNames:
+                    additionalProperties:
+                      items:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      maxItems: 5
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    description: 'For a namespace: the names of up to five objects of each resource in status.impact.'
+                    maxProperties: 64
+                    type: object
+                type: object
+              quorum:
+                description: Progress towards the required number of approvals.
+                properties:
+                  approved:
+                    description: How many approvals count now.
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  required:
+                    description: How many approvals are required now.
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                required:
+                - approved
+                - required
                 type: object
               approvals:
                 description: The approvals that currently count.
