@@ -12,7 +12,8 @@ from countersign.api.intent import ANNOTATION_INTENT, Intent
 from countersign.api.types import Mode, ProtectFrom
 from countersign.decision.response import Reason
 from countersign.features.cloud.intent import plan_of
-from countersign.presentation.facts import deciding
+from countersign.presentation.facts import list_key_facts
+from countersign.presentation.request_view import read_request
 from tests.agent_rules._approved_access import MAIN, grant
 from tests.agent_rules._cloud_steps import STEPS, asked, send
 from tests.policies._hardened import ALICE, DEFAULT, GARDENER, IDENTITIES, KIRO, SITE
@@ -197,14 +198,12 @@ def test_what_the_reviewer_reads(story):
     ]
     assert SECRET not in str(token())
     now = datetime(2026, 3, 1, 23, 0, 1, tzinfo=UTC)
-    assert "2 March, 01:16 UTC at the latest, if it is approved now" in str(
-        list(deciding(request, now))
-    )
-    assert set(request["spec"]["change"]["lines"]) <= {
-        line for fact in deciding(request, now) if not fact.folds for line in fact.lines
-    }
+    facts = list_key_facts(read_request(request), now)
+    assert "2 March, 01:16 UTC at the latest, if it is approved now" in facts[0].text
+    shown = {part for fact in facts for line in fact.lines for part in line}
+    assert set(request["spec"]["change"]["lines"]) <= shown
     request["status"] = {"outcome": "Expired", "approvals": [{"at": "2026-03-01T21:00:00Z"}]}
-    assert "1 March, 23:15 UTC at the latest'" in str(list(deciding(request, now)))
+    assert "1 March, 23:15 UTC at the latest." in list_key_facts(read_request(request), now)[0].text
 
 
 def test_of_thousands_a_hundred_are_listed_and_all_are_signed(story):

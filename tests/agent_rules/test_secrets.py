@@ -8,7 +8,8 @@ from countersign.agent_rules.rule import Case
 from countersign.agent_rules.table import UNKEPT_SECRET
 from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.presentation.severity import needs_name
+from countersign.presentation.request_view import read_request
+from countersign.presentation.severity import requires_typed_name
 from tests.policies._cluster import AGENTS_ONLY, ALICE, DEFAULT, IDENTITIES, KIRO, MARKED, SITE
 from tests.support.admission import Ask, at_the_door, mutated, refusals
 from tests.support.agent_rules import SIGNABLE, guards
@@ -91,4 +92,4 @@ def test_golden_vector():
 
 def test_reviewers_type_its_name():
     request = {"spec": {"operation": "CREATE", "target": {"resource": "secrets/erase"}}}
-    assert needs_name(request, NOW)
+    assert requires_typed_name(read_request(request), NOW)

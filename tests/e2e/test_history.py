@@ -333,7 +333,7 @@ def test_without_their_contents_others_secrets_wait_for_a_signature(cluster, tmp
         ok(kiro, f"kubectl -n {name} delete secret own")
         shown = ok(bob, f"kubectl countersign show {request}")
         assert f"Delete or empty Secret {name}/first" in shown
-        assert re.search("Lost for good +the values of this Secret", shown), shown
+        assert re.search("Permanently lost: the values of this Secret", shown), shown
         cluster.approve(request)
         cluster.delete("kiro", first).passed()
         assert cluster.delete("kiro", second).held() == other

@@ -8,7 +8,7 @@ import pytest
 from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.kube.api import ApiError
 from countersign.operator.suspensions import PATIENCE, Suspensions
-from countersign.presentation.suspended_agent import suspension_notes
+from countersign.presentation.request_view import read_request
 from tests.support.operator import Operator
 
 WRITTEN = {"id": "one", "by": "bob", "since": "2026-11-22T12:00:00Z", "reason": "see http://x.io"}
@@ -155,8 +155,8 @@ def test_reviewers_see_it_while_it_lasts(story, watched):
 
     def notes():
         watched.round()
-        return suspension_notes(story.world.listed("changerequests")[0])
+        return read_request(story.world.listed("changerequests")[0]).suspension
 
-    assert notes()[0].startswith("The agent kiro was suspended by bob at ")
+    assert notes().startswith("The agent kiro was suspended by bob at ")
     resume(story.world)
-    assert notes() == []
+    assert notes() == ""

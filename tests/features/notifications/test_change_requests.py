@@ -51,8 +51,8 @@ def test_once_it_is_decided_the_sponsor_hears_too(story, notifying):
     sent = notifying.run()
     assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
     assert sent["a://bob"].startswith("Deleted: namespace payments on prod-eu-1\n")
-    assert "\nCan be brought back until 29 November: " in sent["a://bob"]
-    assert f" can bring it back:\nkubectl countersign undo {request}" in sent["a://bob"]
+    assert "Restorable until 29 November, then lost." in sent["a://bob"]
+    assert f" a partial restore.\nkubectl countersign undo {request}" in sent["a://bob"]
     assert notifying.run() == {}
 
 

@@ -16,14 +16,14 @@ WAITS = {"outcome": "Pending"}
 
 
 def test_what_waits_says_all_that_one_needs_to_act():
-    status = looked_at("Running", "running, 3 of 3 pods ready", lost="load balancer payments/web")
+    status = looked_at("Running", "3 of 3 pods ready", lost="load balancer payments/web")
     news = news_of(REQUEST, {**WAITS, **status}, 'the "stack" is wedged', NOW)
     assert news.title == "Approval needed: delete namespace payments on prod-eu-1"
     assert news.text.splitlines() == [
-        "In use: yes, running, 3 of 3 pods ready (seen just now)",
+        "Environment: default",
+        "Usage: In use: 3 of 3 pods ready. Checked just now.",
         "kiro, run by alice, requested it.",
-        "Lost for good: load balancer payments/web",
-        "Can be brought back until 29 November: every object in it",
+        "Deletes: Permanently lost: load balancer payments/web. 1 Deployment. Restorable until 29 November, then lost. Secrets: cannot be listed.",
         "Review it before 2026-11-23 12:00 UTC:",
         f"kubectl countersign approve {REQUEST.meta.name}",
         "Reason given by the requester (not verified): \"the 'stack' is wedged\"",
@@ -34,9 +34,12 @@ def test_what_waits_says_all_that_one_needs_to_act():
 @pytest.mark.parametrize(
     ("losses", "sentence"),
     [
-        (Losses(2, 1), "Lost for good: not known (it deletes 2 volumes, 1 load balancer)"),
-        (Losses(0, 0), "Lost for good: not known"),
-        (Losses(), "Lost for good: not known"),
+        (
+            Losses(2, 1),
+            "Deletes: 2 volumes. Not checked yet: assume that it cannot be restored. Permanently lost: 1 load balancer.",
+        ),
+        (Losses(0, 0), "Deletes: Not counted yet: assume that it cannot be restored."),
+        (Losses(), "Deletes: Not counted yet: assume that it cannot be restored."),
     ],
 )
 def test_losses_without_names_are_counted_and_never_played_down(losses, sentence):

@@ -6,7 +6,8 @@ import pytest
 
 from countersign.api.names import ANNOTATION_REPLICAS, ANNOTATION_WITHDRAWN
 from countersign.decision.response import Reason
-from countersign.presentation.facts import change_of
+from countersign.presentation.request_view import read_request
+from countersign.presentation.titles import format_title
 from tests.operator._rounds import see
 from tests.support.objects import MINUTE, user
 from tests.support.replicas import KIRO_USER, cause, request_in
@@ -40,8 +41,10 @@ def signed(story, answer, verdict="Approve"):
 
 def test_a_stop_is_called_one_and_covers_no_deletion(story, kind):
     assert "Not scaled to zero" in stop(story, kind).message
-    title = change_of(story.world.get("changerequests", signed(story, stop(story, kind))))
-    assert (title.split()[0], title.partition("/")[2]) == ("Stop", "web (3 replicas)")
+    title = format_title(
+        read_request(story.world.get("changerequests", signed(story, stop(story, kind))))
+    )
+    assert (title.split()[0], title.partition("/")[2]) == ("Scale", "web from 3 replicas to zero")
     change(story, kind, replicas=5)
     assert stop(story, kind).reason is Reason.APPROVED
     assert story.main.ask(scale(story, kind, 0, subresource="")).reason is Reason.APPROVED

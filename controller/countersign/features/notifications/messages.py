@@ -14,9 +14,17 @@ from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import Address
 from countersign.kube.document import JsonObject, text
 from countersign.operator.reports import News
-from countersign.presentation.change_requests import deletes, is_stop
-from countersign.presentation.facts import Fact, about_the_fate, about_the_target, title_of, undoing
+from countersign.presentation.facts import (
+    describe_deletion,
+    describe_environments,
+    describe_undo,
+    describe_usage,
+    describe_warnings,
+)
 from countersign.presentation.markup import harmless
+from countersign.presentation.request_view import read_request
+from countersign.presentation.text import Fact
+from countersign.presentation.titles import format_title_with_cluster
 
 _SHOWN: Final = 10  # the most pieces of news in one message
 _NAMED: Final = 5  # the most changes of one request
@@ -30,10 +38,10 @@ def news_of(
     """
     outcome = text(status, "outcome")
     what, link = harmless(_what(request)), _link(request, page)
-    document = {**render_change_request(request), "status": status}
-    fate = _sentences(about_the_fate(document, now))
-    if outcome == Outcome.EXECUTED and deletes(document):
-        undo = undoing(document, now)
+    view = read_request({**render_change_request(request), "status": status})
+    fate = _sentences([describe_deletion(view, now)])
+    if outcome == Outcome.EXECUTED and view.is_deletion:
+        undo = describe_undo(view, now)
         return News(
             f"{_deleted(request)}: {what.partition(' ')[2]}",
             "\n".join([harmless(text(status, "message")), *fate, *undo, *link]),
@@ -45,8 +53,14 @@ def news_of(
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
         *(
-            _sentences(about_the_target(document, now))
-            if deletes(document) or is_stop(document)
+            _sentences(
+                [
+                    describe_environments(view),
+                    describe_warnings(view, now),
+                    describe_usage(view, now),
+                ]
+            )
+            if view.is_deletion or view.is_scale_to_zero
             else [harmless(_change(request))]
         ),
         harmless(f"{who}{sponsors} requested it."),
@@ -131,12 +145,8 @@ def together(news: Sequence[News]) -> News:
 
 
 def _what(request: ChangeRequest) -> str:
-    title = title_of(render_change_request(request))
-    return (
-        title.replace("Change", "update", 1)
-        if title.startswith("Change")
-        else title[0].lower() + title[1:]
-    )
+    title = format_title_with_cluster(read_request(render_change_request(request)))
+    return title[0].lower() + title[1:]
 
 
 def _sentences(facts: Iterable[Fact]) -> list[str]:

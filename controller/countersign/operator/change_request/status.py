@@ -197,6 +197,7 @@ def request_report(request: ChangeRequest, state: Standing, end: End, impact: Js
         "cause": end.cause.value if end.cause else "",
         **impact,
         "signed": _signed(tally),
+        "quorum": {"approved": tally.counted, "required": tally.required},
         "approvals": [
             {"reviewer": vote.reviewer, "key": vote.key, "at": timestamp(vote.at)}
             for vote in tally.votes

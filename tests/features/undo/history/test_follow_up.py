@@ -3,7 +3,9 @@
 import pytest
 
 from countersign.api.names import ANNOTATION_MEANWHILE, ANNOTATION_WITHDRAWN
-from countersign.presentation.facts import deciding, facts_of_all
+from countersign.presentation.batches import describe_batch
+from countersign.presentation.facts import list_key_facts
+from countersign.presentation.request_view import read_request
 from tests.operator._rounds import see
 from tests.support.objects import HOUR, KIRO, MINUTE, user
 from tests.support.operator import Operator
@@ -28,10 +30,13 @@ def test_it_reads_the_name_and_reviewers_read_what_it_tried(kept, waits):
     assert kept.delete(stored=False)["status"]["message"].startswith(
         f"WAITING FOR HUMAN SIGNATURES: {waits}. "
     )
-    request = kept.world.get("changerequests", waits)
-    for facts in (deciding(request, kept.world.now), facts_of_all([request], kept.world.now)):
+    request, now = read_request(kept.world.get("changerequests", waits)), kept.world.now
+    for facts in (list_key_facts(request, now), describe_batch([request], now).shared):
         assert any(
-            each.sentence.startswith("Also tried: delete configmaps/settings") for each in facts
+            each.sentence.startswith(
+                "Also tried: Allowed once you approve: delete configmaps/settings"
+            )
+            for each in facts
         )
     kept.story.sign(waits)
     assert passes(kept)
