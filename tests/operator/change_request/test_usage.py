@@ -167,6 +167,11 @@ async def test_what_cannot_be_read_is_not_called_unused():
     assert ("use" in found, "madeAt" in found) == (False, True)
 
 
+async def test_the_objects_of_a_namespace_are_named():
+    names = (await review("namespaces/shop"))["objectNames"]
+    assert (names["deployments"], names["services"], len(names["pods"])) == (["blue"], ["web"], 4)
+
+
 async def test_secrets_are_named_without_reading_them():
     assert (await review("namespaces/shop"))["secrets"] == ["login", "tls"]
 

@@ -305,7 +305,7 @@ class ReviewModel(Closed):
         Field(
             default_factory=dict,
             max_length=64,
-            description="For a namespace: the names of up to five objects of each resource in status.impact.",
+            description="For a namespace: the names of up to five objects of each resource, except PersistentVolumeClaims.",
         ),
     ]
 

@@ -178,7 +178,7 @@ class ApiImpact:
             if target.kind == NAMESPACES:
                 used = {name for each in around.runners for name in each.secrets}
                 found["secrets"] = sorted(filter(_NAME.fullmatch, used))[:_MOST_SECRETS]
-                found["objectNames"] = await self._read_object_names(target.name)
+                found["objectNames"] = await self._read_object_names(target.name, around)
         except CountersignError as error:
             _log.warning("reading whether %s is in use failed: %s", target.name, error)
             return found
@@ -228,22 +228,21 @@ class ApiImpact:
             return found
         return {**found, "labelChanges": describe_label_changes(writes, live, namespace)}
 
-    async def _read_object_names(self, namespace: str) -> dict[str, list[str]]:
-        pages = await asyncio.gather(
-            *(
-                self._api.get(
-                    f"{root}/namespaces/{namespace}/{resource}",
-                    query={"limit": str(_MAX_OBJECT_NAMES)},
-                    accept=METADATA_ONLY,
-                )
-                for resource, root in _COUNTED.items()
-            )
-        )
-        return {
-            resource: names
-            for resource, page in zip(_COUNTED, pages, strict=True)
-            if (names := [name_of(each) for each in items(page, "items")])
+    async def _read_object_names(self, namespace: str, around: Surroundings) -> Json:
+        names = {
+            resource: [each.name for each in around.runners if each.kind == kind]
+            for resource, kind in _RUNNERS.items()
         }
+        names["services"] = [each.name for each in around.services]
+        names["ingresses"] = [each.name for each in around.ingresses]
+        for resource in ("configmaps", "jobs"):
+            page = await self._api.get(
+                f"{_COUNTED[resource]}/namespaces/{namespace}/{resource}",
+                query={"limit": str(_MAX_OBJECT_NAMES)},
+                accept=METADATA_ONLY,
+            )
+            names[resource] = [name_of(each) for each in items(page, "items")]
+        return {resource: found[:_MAX_OBJECT_NAMES] for resource, found in names.items() if found}
 
     async def _usage(self, target: Target, live: JsonObject, around: Surroundings) -> Usage:
         match target.group, target.resource:
