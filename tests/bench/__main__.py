@@ -2,7 +2,7 @@
 something new is in force, what everybody else pays.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster` and
-`tamper`, and writes the figures into docs/performance.md.
+`tamper`. It only prints the figures: copy them into the tables of docs/performance.md.
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
 all alike. CPU time is disturbed least.
 """
@@ -14,9 +14,8 @@ import platform
 import re
 import sys
 from collections.abc import Sequence
-from contextlib import ExitStack, redirect_stdout
+from contextlib import ExitStack
 from datetime import UTC, datetime
-from io import StringIO
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -26,11 +25,9 @@ from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_mega
 from tests.bench.reviews import Review, reviews
 from tests.bench.world import ENVIRONMENTS, IDENTITIES
 from tests.controlplane.errors import HarnessError
-from tests.controlplane.paths import ROOT
-from tests.docs.pages import rewritten
 
 ROUNDS, REVIEWS = 9, 200
-_BY_NAME = ("large-cluster", "tamper")  # they take long, and have their own tables in the docs
+_BY_NAME = ("large-cluster", "tamper")  # they take long
 
 
 def decisions() -> int:
@@ -69,30 +66,9 @@ def _micros(asked: Server, review: Review, expect: str) -> float:
     return (cpu_seconds(asked.process) - before) / REVIEWS * 1e6
 
 
-PAGE = ROOT / "docs/performance.md"
-
-
-def written(page: str, figures: str) -> str:
-    """The page with these figures in the place of its own."""
-    return rewritten(
-        page,
-        "<!-- figures: make bench -->\n",
-        f"```\n{figures.strip()}\n```\n",
-        "<!-- end of figures -->\n",
-    )
-
-
 def _model() -> str:
     named = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     return named[1] if named else platform.machine()
-
-
-class Both(StringIO):
-    """What is printed, shown at once and kept."""
-
-    def write(self, text: str) -> int:
-        sys.__stdout__.write(text)
-        return super().write(text)
 
 
 def main(names: Sequence[str]) -> int:
@@ -108,14 +84,10 @@ def main(names: Sequence[str]) -> int:
     }
     if unknown := [name for name in names if name not in known]:
         raise BenchError(f"there is no part {unknown[0]}. The parts are: {', '.join(known)}")
-    with redirect_stdout(Both()) as printed:
-        print(
-            f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}"
-        )
-        missed = max([known[name]() for name in names or known if names or name not in _BY_NAME])
-    if not names:
-        PAGE.write_text(written(PAGE.read_text(), printed.getvalue()))
-    return missed
+    print(
+        f"{datetime.now(UTC):%Y-%m-%d}, {os.cpu_count()} processors ({_model()}), load before it began {os.getloadavg()[0]:.1f}"
+    )
+    return max([known[name]() for name in names or known if names or name not in _BY_NAME])
 
 
 if __name__ == "__main__":
