@@ -34,9 +34,14 @@ Path_ = tuple[str, ...]
 
 _HEAD: Final = """\
 <!-- Generated from charts/countersign/values.yaml and values.schema.json by `make generate`. Do not edit. -->
-# Values of the chart
 
-A released chart needs no value. One from a checkout needs `image.repository`. Helm refuses misspelt names and wrong values before it changes anything, and says what is allowed. Durations look like `7d`, `1h30m` or `90s`.
+<a id="values-of-the-chart"></a>
+
+# Helm values
+
+If you install the chart from a checkout, you must set `image.repository`. Every other value has a default. Helm rejects a misspelt name or an invalid value before it changes anything, and says what is allowed.
+
+Durations are written like `7d`, `1h30m` or `90s`. For the most restrictive settings, start from [`examples/restricted.yaml`](../charts/countersign/examples/restricted.yaml).
 """
 
 
@@ -185,7 +190,7 @@ def page(schema: Schema, values: list[Value]) -> str:
 
 
 def _table(values: list[Value], schema: Schema) -> str:
-    lines = ["| value | default (other choices) | meaning |", "|---|---|---|"]
+    lines = ["| Value | Default (other choices) | Description |", "|---|---|---|"]
     for value in values:
         default = f"`{json.dumps(value.default, ensure_ascii=False)}`"
         others = [

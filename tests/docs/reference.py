@@ -1,15 +1,14 @@
-"""The pages that are made from the code, the chart and the tests.
+"""Generates the manual's reference pages from the code, the chart and the tests.
 
 `python -m tests.docs.reference` writes them.
 """
 
 from __future__ import annotations
 
+import ast
 import importlib
-import json
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Iterable, Iterator
 
 import yaml
 
@@ -20,13 +19,36 @@ from countersign.api.types import GroupResource
 from countersign.rbac.bypasses import BYPASSES, Bypass, Refused
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics, refusals
+from tests.docs.admission_objects import render_security_page
+from tests.docs.commands import render_command_page
+from tests.docs.markdown import GENERATED, escape, format_heading
 from tests.docs.pages import anchor
-from tests.jailbreak._attack import Attack
+from tests.docs.resources import render_resource_pages
+from tests.jailbreak._attack import Answer, Attack, Profile
 from tests.support import daily, jobs
 
-_GENERATED = "<!-- Written by `make generate`: do not edit. -->"
 _SEVERITIES = ("critical", "warning", "info")
-_KINDS = ("agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals")
+RESULTS = {
+    (Answer.BLOCKED, Profile.STANDARD): "Blocked in every installation",
+    (Answer.BLOCKED, Profile.HARDENED): "Blocked by the hardened profile",
+    (Answer.BLOCKED, Profile.AUTHORIZER): "Blocked by the authorizer",
+    (Answer.BLOCKED, Profile.STATIC): "Blocked by the static manifest",
+    (Answer.DETECTED, Profile.STANDARD): "Detected, but not blocked",
+    (Answer.ADVISED, Profile.STANDARD): "Prevented only by your own configuration",
+    (Answer.OUT_OF_REACH, Profile.STANDARD): "Not prevented",
+}
+_BYPASS_SECTIONS = (
+    (
+        "Direct",
+        True,
+        "A bypass is an RBAC permission with which an agent could get around Countersign. Each of these permissions is enough by itself, unless a setting in the third column stops it. [`kubectl countersign posture`](posture.md) shows which agents have them.",
+    ),
+    (
+        "Indirect",
+        False,
+        "These permissions help an agent only together with something else, such as a privileged ServiceAccount in the same namespace.",
+    ),
+)
 
 
 def attacks() -> dict[str, Attack]:
@@ -39,61 +61,50 @@ def attacks() -> dict[str, Attack]:
 
 
 def _attacks() -> Iterator[str]:
-    yield f"# Attacks\n\n{_GENERATED}\n"
-    yield "Each links to its test. The [threat model](threat-model.md#the-attacks) says what holds, and how to run them.\n"
-    yield "| number | attack | answer | with |\n|---|---|---|---|"
-    for file, each in attacks().items():
-        yield f"| {each.number} | [{_cell(each.title)}](../tests/jailbreak/{file}) | {each.answer} | {each.profile} |"
-
-
-def _fields() -> Iterator[str]:
-    yield f"# Fields\n\n{_GENERATED}\n"
-    yield "All kinds are of `kube-countersign.dev/v1alpha1`. `kubectl explain` shows the same for your cluster's version."
-    for plural in _KINDS:
-        spec = yaml.safe_load((ROOT / f"charts/countersign/crds/{plural}.yaml").read_text())["spec"]
-        [schema] = [version["schema"]["openAPIV3Schema"] for version in spec["versions"]]
-        yield f"\n## {spec['names']['kind']}\n\n{_cell(schema['description'])}\n"
-        yield "| field | type | meaning |\n|---|---|---|"
-        for part in ("spec", "status"):
-            yield from _rows(part, schema["properties"][part])
-
-
-def _rows(path: str, schema: Mapping[str, Any]) -> Iterator[str]:
-    for name, field in schema.get("properties", {}).items():
-        item = field.get("items", field)
-        place = f"{path}.{name}{'' if item is field else '[]'}"
-        form = [" or ".join(f"`{each}`" for each in item.get("enum", ())) or item["type"]]
-        if name in schema.get("required", ()):
-            form.append("required")
-        if field.get("default", {}) != {}:
-            form.append(f"default `{json.dumps(field['default'])}`")
-        yield f"| `{place}` | {', '.join(form)} | {_cell(field['description'])} |"
-        if name != "conditions":  # they have the same fields as everywhere in Kubernetes
-            yield from _rows(place, item)
+    yield format_heading("# Tested attacks", "attacks")
+    yield f"{GENERATED}\n"
+    yield "Each attack on this page is a test that runs against a real API server. The [threat model](threat-model.md#the-attacks) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
+    for (answer, profile), heading in RESULTS.items():
+        yield f"\n## {heading}\n\n| Number | Attack | What is tried |\n|---|---|---|"
+        for file, each in attacks().items():
+            if (each.answer, each.profile) == (answer, profile):
+                source = ast.parse((ROOT / "tests/jailbreak" / file).read_text())
+                summary = ast.get_docstring(source).partition("\n\n")[0]
+                yield f"| {each.number} | [{escape(each.title)}](../tests/jailbreak/{file}) | {escape(summary)} |"
 
 
 def _guarded() -> Iterator[str]:
-    yield f"# Kinds, rules and bypasses\n\n{_GENERATED}\n"
-    yield "The tables behind [the rules](rules.md), as the code has them.\n"
-    yield "## Guarded kinds\n\n| group | kinds |\n|---|---|"
-    yield f"| data | {_kinds(row.resource for row in DELETIONS if not row.runs)} |"
-    yield f"| workloads and their Services | {_kinds(RUNNING)} |"
+    yield format_heading("# Protected kinds and agent rules", "kinds-rules-and-bypasses")
+    yield f"{GENERATED}\n"
+    yield "This page lists the kinds and rules that the [decision rules](rules.md) refer to.\n"
+    yield format_heading("## Protected kinds", "guarded-kinds")
+    yield "Deleting an object of these kinds requires approval. The decision rules say [from whom](rules.md#protected-requests). An environment can add more kinds in `spec.resources`.\n"
+    yield "| Group | Kinds |\n|---|---|"
+    yield f"| Data | {_kinds(row.resource for row in DELETIONS if not row.runs)} |"
+    yield f"| Workloads, Services and routes | {_kinds(RUNNING)} |"
     yield f"| Nodes and classes | {_kinds(SHARED)} |"
-    yield "\n## Owners of data\n\n| kind | what it is |\n|---|---|"
+    yield "\n## Owners of data\n"
+    yield "Deleting an object of these kinds makes its controller delete data, so it requires approval like the data itself. Countersign also [finds other owners](rules.md#owners-of-data) by their `ownerReferences`.\n"
+    yield "| Kind | What it is |\n|---|---|"
     for kind in sorted(DATA_OWNERS, key=lambda kind: (kind in DEPLOYERS, kind.group)):
         yield f"| {_kinds([kind])} | {DATA_OWNERS[kind].words} |"
     yield "\n## Owners of namespaces\n"
+    yield "A new namespace may name these kinds in its `ownerReferences`. The Helm value `namespaceOwners` [allows more kinds](rules.md#who-may-own-namespaces).\n"
     yield from (f"- `{kind}`" for kind in NAMESPACE_FOUNDERS)
-    yield "\n## The table for agents\n\n| rule | in Audit mode | refusal |\n|---|---|---|"
+    yield "\n" + format_heading("## Agent rules", "the-table-for-agents")
+    yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. They apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](rules.md#access-that-reviewers-can-approve). In Audit mode, some rules still deny the request, and the others only warn.\n"
+    yield "| Rule | In Audit mode | Message |\n|---|---|---|"
     for row in RULES:
-        yield f"| `{row.name}` | {'refuses' if row.in_audit else 'warns'} | {_cell(row.says)} |"
-    yield "\n## Daily work\n\nThese jobs need one signature:\n"
+        yield f"| `{row.name}` | {'denies' if row.in_audit else 'warns'} | {escape(row.says)} |"
+    yield "\n" + format_heading("## Everyday tasks that need a person", "daily-work")
+    yield "An agent can do these tasks after one approval:\n"
     yield from (f"- {job.title}" for job in jobs.JOBS if job.signatures)
-    yield "\nThese need a person:\n\n| an agent cannot | a person |\n|---|---|"
+    yield "\nThe agent rules deny these tasks, so a person has to step in:\n"
+    yield "| An agent cannot | Instead, a person |\n|---|---|"
     yield from (f"| {job.title} | {job.person} |" for job in daily.JOBS if job.person)
-    for title, is_direct in (("Direct", True), ("Indirect", False)):
-        yield f"\n## {title} bypasses\n"
-        yield "| bypass | lets an agent | stopped by | remedy |\n|---|---|---|---|"
+    for title, is_direct, introduction in _BYPASS_SECTIONS:
+        yield f"\n## {title} bypasses\n\n{introduction}\n"
+        yield "| Bypass | It lets an agent | Stopped by | Remedy |\n|---|---|---|---|"
         for each in BYPASSES:
             if each.direct is is_direct:
                 yield f"| `{each.name}` | {each.lets} | {_stopped_by(each)} | {each.remedy} |"
@@ -112,20 +123,21 @@ def _stopped_by(bypass: Bypass) -> str:
 
 
 def _messages() -> Iterator[str]:
-    yield f"# Refusals\n\n{_GENERATED}\n"
-    yield "Search for a few words of your refusal. Names and numbers are examples."
+    yield format_heading("# Denial messages", "refusals")
+    yield f"{GENERATED}\n"
+    yield "Search this page for a few words of your denial, and follow the link above the message to learn what to do. Names and numbers are examples, and `…` stands for a part that varies. The most common denials are quoted in [Denials explained](refused.md) itself."
     for heading, quotes in refusals.INDEX.items():
         yield f"\n## {heading}\n\n[What to do](refused.md#{anchor(heading)})\n"
         found = [said for said in refusals.SAID if any(refusals.says(said, q) for q in quotes)]
         # A policy's message may be an expression, which begins with its fixed text.
         texts = (said.split('"')[1] + " …" if said[0] == '"' else said for said in found)
-        yield from (f"- {_cell(text)}" for text in dict.fromkeys(texts))
+        yield from (f"- {escape(text)}" for text in dict.fromkeys(texts))
 
 
 def _monitoring() -> Iterator[str]:
-    yield f"# Alerts and metrics\n\n{_GENERATED}\n"
-    yield "## Alerts\n\nEach links to its runbook.\n"
-    yield "| alert | severity | meaning |\n|---|---|---|"
+    yield f"# Alerts and metrics\n\n{GENERATED}\n"
+    yield "## Alerts\n\nThe chart installs these alerts if you set `prometheusRule.enabled=true`. Each name links to the alert's runbook.\n"
+    yield "| Alert | Severity | Meaning |\n|---|---|---|"
     groups = yaml.safe_load((ROOT / "charts/countersign/files/alerts.yaml").read_text())["groups"]
     rules = [rule for group in groups for rule in group["rules"]]
     for rule in sorted(rules, key=lambda rule: _SEVERITIES.index(rule["labels"]["severity"])):
@@ -133,32 +145,29 @@ def _monitoring() -> Iterator[str]:
         meaning = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", _placeholder, said["summary"])
         yield (
             f"| [{name}](operations.md#{name.lower()}) | {rule['labels']['severity']} "
-            f"| {_cell(meaning)}. {_cell(said['description'])} |"
+            f"| {escape(meaning)}. {escape(said['description'])} |"
         )
-    yield "\n## Metrics\n\n| metric | meaning |\n|---|---|"
-    yield from (f"| `{name}` | {_cell(text)} |" for name, text in sorted(metrics.helps().items()))
+    yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](security.md#network-ports).\n\n| Metric | Meaning |\n|---|---|"
+    yield from (f"| `{name}` | {escape(text)} |" for name, text in sorted(metrics.helps().items()))
 
 
 def _placeholder(found: re.Match[str]) -> str:
     return found[1].upper()
 
 
-def _cell(text: str) -> str:
-    """Outside of backticks, Markdown would take `*` for emphasis and `<` for a tag."""
-    return re.sub(
-        r"(`[^`]*`)|[*<]", lambda found: found[1] or "\\" + found[0], " ".join(text.split())
-    ).replace("|", "\\|")
-
-
 def generated() -> dict[str, str]:
     pages = {
-        "fields": _fields(),
         "attacks": _attacks(),
         "guarded": _guarded(),
         "messages": _messages(),
         "monitoring": _monitoring(),
     }
-    return {f"docs/{name}.md": "\n".join(lines) + "\n" for name, lines in pages.items()}
+    return {
+        **{f"docs/{name}.md": "\n".join(lines) + "\n" for name, lines in pages.items()},
+        **render_resource_pages(),
+        "docs/commands.md": render_command_page(),
+        "docs/security.md": render_security_page(),
+    }
 
 
 if __name__ == "__main__":

@@ -8,15 +8,11 @@ import re
 
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import page
-from tests.docs.reference import attacks
-from tests.jailbreak._attack import Profile
+from tests.docs.reference import RESULTS, attacks
 
 
 def test_the_threat_model_explains_each_answer_and_no_other() -> None:
-    proven = {
-        each.answer.capitalize() + ("" if each.profile is Profile.STANDARD else f", {each.profile}")
-        for each in attacks().values()
-    }
+    proven = {RESULTS[each.answer, each.profile] for each in attacks().values()}
     assert set(re.findall(r"^### (.+)$", page("docs/threat-model.md").text, re.MULTILINE)) == proven
 
 

@@ -1,0 +1,198 @@
+"""Generates the tables of admission objects in docs/security.md.
+
+Names, timeouts and failure policies come from the operator's own code, which runs here for each
+kind of installation. An object without a description below stops `make generate`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from itertools import product
+from typing import Any
+
+from countersign.api.history import NAME as HISTORY
+from countersign.api.types import GroupResource, Mode, ProtectFrom, Suspension
+from countersign.features.undo.history.webhook_configuration import (
+    SignedAway,
+    discarding_entry,
+    keeping_entries,
+)
+from countersign.operator.protection.compile import guards
+from countersign.policies.self_protection.fallback import stand_ins
+from countersign.policies.shards import deal
+from tests.docs.markdown import fill_sections, format_table
+from tests.policies import _hardened as hardened
+from tests.support.cloud import DEPLOYER
+from tests.support.objects import NOW, environment, identity, person
+
+# By configuration, a pattern for the names of its webhooks, and the requests that they match.
+_WEBHOOKS = {
+    "countersign": {
+        "agents-N": "An agent deletes a protected object, scales a StatefulSet down, or takes a namespace out of an environment.",
+        "agents-claims": "An agent writes a workload, Service or autoscaler in a way that causes an outage or can delete PVCs.",
+        "agents-scaling": "An agent scales a Deployment to zero, outside `kube-system`.",
+        "agents-scaling-system": "An agent scales a Deployment in `kube-system` to zero. It fails open so that Gardener can hibernate the cluster.",
+        "agents-(credentials|data|escalation)": "An agent sends a request that matches an [agent rule](guarded.md#agent-rules).",
+        "agents-pods": "An agent runs `exec` or `attach`.",
+        "people(-inside)?": "A person makes a protected change, where `protectFrom` is `People` or `Everyone`.",
+        "people-cloud": "A person uses a registered cloud account, where `protectFrom` includes people.",
+        "everyone(-inside)?": "A machine deletes data, where `protectFrom` is `Everyone`.",
+        "(people|everyone|own)-trial.*": "A person or a machine makes a change that only an environment in Audit mode protects.",
+        "own": "Somebody creates, changes or deletes Countersign's configuration: an AgentIdentity, Reviewer or ProtectedEnvironment.",
+        "approvals": "Somebody creates an Approval.",
+        "heartbeat": "The operator tests, in a dry run, that the API server reaches the webhook.",
+    },
+    HISTORY: {
+        "(agents|labelled)-N": "An agent creates, changes, deletes or evicts an object.",
+        "people": "A person writes in a namespace where people's requests require approval.",
+        "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
+        "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
+        "aside": "`undo` replaces or deletes an object, which must be saved first. On Gardener, this webhook fails open.",
+        "discard": "A person discards retained data, where people's requests require approval.",
+    },
+    "countersign-label": {
+        "(agents|people)-N": "An object needs Countersign's [labels](labels.md). This is the only mutating webhook configuration. It exists only where the MutatingAdmissionPolicy is not available, as before Kubernetes 1.36.",
+    },
+}
+# By kind, a pattern for the names after `countersign-`, when the policies exist, and what they do.
+_POLICIES = {
+    "Mutating": {
+        "label": (
+            "On Kubernetes 1.36 and later",
+            "Sets Countersign's [labels and annotations](labels.md).",
+        ),
+    },
+    "Validating": {
+        "guards(-2)?": (
+            "Always",
+            "Lets only the operator change the webhook configuration `countersign`, Countersign's CRDs and its FlowSchema. The second policy is a copy, in case an attacker removes one.",
+        ),
+        "records": (
+            "Always",
+            "Restricts who creates, changes and deletes ChangeRequests and Approvals, who writes status, and who may break glass.",
+        ),
+        "label": (
+            "Always",
+            "Denies forged labels and annotations, and `ownerReferences` on namespaces and on Countersign's objects.",
+        ),
+        "kept": (
+            "Always",
+            "Protects retained PersistentVolumes, and limits what the operator may change in a volume.",
+        ),
+        "leaving": (
+            "Where it can apply",
+            "Only warns: when a namespace leaves an environment, or when too few reviewers would remain.",
+        ),
+        "agents(-inside)?": (
+            "With agents",
+            "Denies agents' writes to Countersign's configuration, roles and namespaces, to APIServices, and to flow control.",
+        ),
+        "agent-tokens": (
+            "With agents",
+            "Stops reviewers from getting tokens of agents that they do not sponsor.",
+        ),
+        "controllers": (
+            "With agents",
+            "Stops pods from running under the ServiceAccount of a built-in controller.",
+        ),
+        "suspended": ("While an agent is suspended", "Denies that agent's writes."),
+        "hardened-(definitions|emptying)": (
+            "In the hardened profile",
+            "Stops agents from changing CRDs, deleting whole collections, and scaling to zero.",
+        ),
+        "agents-(credentials|data|escalation)": (
+            "[In three special cases](rules.md#agent-rules)",
+            "Enforces the agent rules in place of the webhook.",
+        ),
+        "stand-in-…": (
+            "While the operator cannot restore the webhook configuration",
+            "Denies every request that the webhook would have decided. There is one such fallback policy for each webhook that fails closed.",
+        ),
+    },
+}
+
+
+def compile_objects() -> Iterator[Mapping[str, Any]]:
+    """The admission objects of all kinds of installation, with repetitions."""
+    suspended = identity("suspended", suspension=Suspension("3f9a1c2e", "bob", NOW))
+    identities = (*hardened.IDENTITIES, suspended)
+    environments = (
+        replace(hardened.DEFAULT, protect_from=ProtectFrom.EVERYONE, cloud_accounts=(DEPLOYER,)),
+        replace(
+            environment("trial"),
+            protect_from=ProtectFrom.EVERYONE,
+            mode=Mode.AUDIT,
+            resources=(GroupResource("example.com", "queues"),),
+        ),
+    )
+    for mutating, upgrading in product((True, False), repeat=2):
+        site = replace(hardened.SITE, mutating=mutating, older_webhooks=upgrading)
+        compiled = guards(site, identities, environments, (person("bob"),))
+        yield from (each.body for each in (*compiled, *stand_ins(compiled[-1])))
+    deletions = SignedAway(frozenset({"payments"}), frozenset({"uid"}), frozenset({"shop"}))
+    webhooks = keeping_entries(
+        hardened.SITE,
+        deal(identities).shards,
+        ("apps",),
+        deletions,
+        path="/history",
+        holds_people=True,
+        overdue=deletions,
+    )
+    yield {"metadata": {"name": HISTORY}, "webhooks": [*webhooks, discarding_entry(hardened.SITE)]}
+
+
+def _find_pattern(name: str, patterns: Mapping[str, object]) -> str:
+    for pattern in patterns:
+        if re.fullmatch(pattern, name):
+            return pattern
+    raise LookupError(f"Describe the admission object {name} in {__file__}.")
+
+
+def _format_codes(texts: set[str]) -> str:
+    return ", ".join(f"`{text}`" for text in sorted(texts))
+
+
+def _render_webhooks(objects: list[Mapping[str, Any]], configuration: str) -> str:
+    matched: dict[str, dict[str, Mapping[str, Any]]] = defaultdict(dict)
+    descriptions = _WEBHOOKS[configuration]
+    for each in objects:
+        for webhook in (
+            each.get("webhooks", ()) if each["metadata"]["name"] == configuration else ()
+        ):
+            name = re.sub(r"-\d$", "-N", webhook["name"].partition(".")[0])
+            matched[_find_pattern(name, descriptions)][name] = webhook
+    rows = []
+    for pattern, description in descriptions.items():
+        [(failure_policy, timeout)] = {
+            (each["failurePolicy"], each["timeoutSeconds"]) for each in matched[pattern].values()
+        }
+        names = _format_codes(set(matched[pattern]))
+        rows.append((names, f"`{failure_policy}`", f"{timeout} s", description))
+    return format_table(("Webhook", "`failurePolicy`", "Timeout", "Called when"), rows)
+
+
+def _render_policies(objects: list[Mapping[str, Any]]) -> str:
+    rows = []
+    for kind, descriptions in _POLICIES.items():
+        matched: dict[str, dict[str, str]] = defaultdict(dict)
+        for each in objects:
+            if each.get("kind") == f"{kind}AdmissionPolicy":
+                name = re.sub(r"(?<=stand-in-).+", "…", each["metadata"]["name"])
+                pattern = _find_pattern(name.removeprefix("countersign-"), descriptions)
+                matched[pattern][name] = each["spec"]["failurePolicy"]
+        for pattern, (exists, purpose) in descriptions.items():
+            [failure_policy] = set(matched[pattern].values())
+            names = _format_codes(set(matched[pattern]))
+            rows.append((names, kind, f"`{failure_policy}`", exists, purpose))
+    return format_table(("Policy", "Kind", "`failurePolicy`", "Exists", "What it does"), rows)
+
+
+def render_security_page() -> str:
+    objects = list(compile_objects())
+    configurations = {each["metadata"]["name"] for each in objects if "webhooks" in each}
+    tables = {f"webhooks of {name}": _render_webhooks(objects, name) for name in configurations}
+    return fill_sections("docs/security.md", {**tables, "policies": _render_policies(objects)})

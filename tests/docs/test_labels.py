@@ -1,0 +1,35 @@
+"""docs/labels.md lists exactly the labels and annotations that the code and the chart use."""
+
+import re
+
+from countersign.api import protection_levels
+from countersign.api.names import GROUP
+from countersign.api.types import ProtectFrom
+from tests.controlplane.paths import ROOT
+from tests.docs.pages import page
+
+_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", page("docs/labels.md").text))
+# A key ends in a letter, unlike an API version or a prefix such as `aggregate-`.
+_KEY = re.compile(rf"\b((?:[a-z]+\.)?{re.escape(GROUP)}/[a-z-]*[a-z])(?![\w{{-])")
+
+
+def find_keys() -> set[str]:
+    files = [
+        *(ROOT / "controller/countersign").rglob("*.py"),
+        *(file for file in (ROOT / "charts/countersign/templates").rglob("*") if file.is_file()),
+    ]
+    keys = {
+        key for file in files for key in _KEY.findall(file.read_text().replace("{GROUP}", GROUP))
+    }
+    # `changerequests.GROUP/NAME` names an object for kubectl.
+    return {key for key in keys if not key.startswith("changerequests.")}
+
+
+def test_page_lists_every_label_and_annotation_and_no_other() -> None:
+    assert {key for key in _LISTED if GROUP in key} == find_keys()
+
+
+def test_page_lists_every_value_of_the_protected_label() -> None:
+    levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
+    values = {*protection_levels.enforced(levels), *protection_levels.on_trial(levels)}
+    assert {key for key in _LISTED if "/" not in key} == values
