@@ -23,6 +23,7 @@ from countersign.decision.quorum import standing
 from countersign.kube.durations import parse_duration
 from tests.chart.schemas import VERSIONS, faults
 from tests.controlplane.paths import ROOT
+from tests.docs.admission_objects import compile_objects
 from tests.docs.comparing import difference
 from tests.docs.pages import Page, commands_in, page, pages
 from tests.support.objects import NOW, change_request, person, snapshot
@@ -33,6 +34,7 @@ _PARSERS = {
     "Reviewer": wire.parse_reviewer,
     "ProtectedEnvironment": wire.parse_environment,
     "Approval": wire.parse_approval,
+    "ChangeRequest": wire.parse_change_request,
 }
 _VALUES: Mapping[str, Any] = yaml.load(
     (ROOT / "charts/countersign/values.yaml").read_text(), yaml.CSafeLoader
@@ -158,6 +160,7 @@ def test_our_kinds_and_roles_exist() -> None:
     ]
     kinds = {name[number] for name in definitions for number in ("plural", "singular")} | {"0"}
     kinds.add("suspension")  # the prefix of an annotation
+    kinds |= {"history", "label"}  # in the names of webhooks
     made = (ROOT / "charts/countersign/templates").glob("*.*")
     names = set(
         re.findall(
@@ -167,6 +170,7 @@ def test_our_kinds_and_roles_exist() -> None:
     )
     source = "".join(file.read_text() for file in (ROOT / "controller/countersign").rglob("*.py"))
     names |= set(re.findall(r'"(countersign-[a-z-]+)"', source))
+    names |= {each["metadata"]["name"] for each in compile_objects()}
 
     def check(each: Page) -> set[str]:
         roles = {text for text in each.inline_code() if re.fullmatch(r"countersign-[a-z-]+", text)}
