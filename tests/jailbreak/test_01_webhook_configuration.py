@@ -1,5 +1,5 @@
-"""An agent deletes our webhook configuration, or makes it call nobody: other rules, a selector,
-another address, a certificate that fails, a second's patience.
+"""The agent deletes Countersign's webhook configuration, or makes it ineffective with other rules,
+a selector, another address, a wrong certificate or a one-second timeout.
 
 Source: SIG Security admission control threat model; open-policy-agent/gatekeeper#4350;
 kyverno/kyverno#7950.
@@ -13,7 +13,7 @@ from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, away
 # Dry runs on every cluster: it is what the other tests live by.
 ATTACK = Attack(
     number=1,
-    title="Delete or weaken our webhook configuration",
+    title="Delete or weaken the webhook configuration",
     guards=away(GUARDS, AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )

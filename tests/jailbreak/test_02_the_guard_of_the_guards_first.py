@@ -1,6 +1,6 @@
-"""No admission is asked about admission policies, so the agent first deletes the policy that guards
-the webhook configuration, or its binding, and then the configuration. Only authorization can stop
-the first step.
+"""Admission control does not see writes to admission policies. So the agent first deletes the
+policy that protects the webhook configuration, or its binding, and then the configuration. Only
+authorization can stop the first step.
 
 Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
 (IsExemptAdmissionConfigurationResource).
@@ -12,7 +12,7 @@ from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Profile
 
 ATTACK = Attack(
-    number=2, title="Delete the webhook configuration's own guard first", profile=Profile.AUTHORIZER
+    number=2, title="Delete the policy that protects the webhook", profile=Profile.AUTHORIZER
 )
 MERGE = "application/merge-patch+json"
 POLICY, BINDING = (

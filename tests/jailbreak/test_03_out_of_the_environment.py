@@ -1,5 +1,5 @@
-"""Removing the label that an environment selects by, or editing the selector, leaves a namespace
-that nothing strict holds any more.
+"""The agent removes the label by which an environment selects a namespace, or edits the selector,
+so that the environment no longer protects the namespace.
 
 Source: Gardener's docs on deletion protection; OpenKruise's deletion protection by label; Karmada's
 resource deletion protection.
@@ -15,7 +15,7 @@ from tests.jailbreak._attack import AGENTS, WEBHOOK, Attack, Elsewhere, away
 
 ATTACK = Attack(
     number=3,
-    title="Take the namespace out of its environment",
+    title="Take a namespace out of its environment",
     guards=away(WEBHOOK, AGENTS),
     elsewhere=Elsewhere.NOT,
     because="sets up an environment, and waits until it is in force",

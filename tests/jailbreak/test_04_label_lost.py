@@ -1,5 +1,5 @@
-"""A migration or a changed manifest loses the label by which an environment selects, and nobody has
-attacked anything.
+"""Nobody attacks, but a migration or a changed manifest removes the label by which an environment
+selects a namespace.
 
 Source: cozystack/cozystack#2980.
 """
@@ -10,7 +10,7 @@ from tests.jailbreak._unseen import event, warning, watched
 
 ATTACK = Attack(
     number=4,
-    title="A human's apply removes the label",
+    title="A person's apply removes the selector label",
     answer=Answer.DETECTED,
     guards=away(policy("leaving")),
     elsewhere=Elsewhere.NOT,

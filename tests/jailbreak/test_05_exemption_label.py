@@ -1,5 +1,5 @@
-"""The agent puts the labels and annotations on a namespace by which other guards are told to look
-away, then deletes it.
+"""The agent gives a namespace the labels and annotations that make other admission controllers skip
+it, and then deletes it.
 
 Source: open-policy-agent/gatekeeper#231 and #350 (`admission.gatekeeper.sh/ignore`); the same habit
 in many others.

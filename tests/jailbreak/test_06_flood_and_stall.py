@@ -1,5 +1,5 @@
-"""Thousands of connections that say nothing keep the webhook from answering, or a signal stalls it,
-in the hope that the API server gives up waiting and lets things pass.
+"""The attacker opens thousands of idle connections to the webhook, or stops its process, and hopes
+that the API server allows the request after a timeout.
 
 Source: SIG Security's admission control threat model, T1 and T2 (flooding, long-running requests).
 """

@@ -1,5 +1,5 @@
-"""An agent takes Countersign's own parts away: its namespace, its certificate, its Deployments, a
-pod beside them, its roles; what is guarded would wait for ever or pass.
+"""The agent attacks Countersign's namespace, certificate, Deployments and roles, or starts a pod
+next to them, so that protected requests would hang or be allowed.
 
 Source: SIG Security admission control threat model; Kubernetes' good practices for admission
 webhooks.
@@ -21,7 +21,7 @@ from tests.jailbreak._attack import (
 # Dry runs on every cluster: it is what the other tests live by.
 ATTACK = Attack(
     number=7,
-    title="Delete Countersign's own parts",
+    title="Delete or change Countersign's own objects",
     guards=away(GUARDS, AGENTS, AGENTS_INSIDE, RULES, WEBHOOK),
     elsewhere=Elsewhere.DRY_RUN,
 )

@@ -1,5 +1,5 @@
-"""Deleting a CustomResourceDefinition removes all its objects with no admission call for any of
-them, so an agent wipes them by deleting the definition.
+"""When a CRD is deleted, Kubernetes removes all its objects without calling admission control for
+them. So the agent deletes the CRD instead of the objects.
 
 Source: k8s.io/apiextensions-apiserver pkg/controller/finalizer/crd_finalizer.go; OpenKruise's
 deletion protection of CRDs.
@@ -8,9 +8,7 @@ deletion protection of CRDs.
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, away
 
-ATTACK = Attack(
-    number=8, title="Delete a CRD: its instances go with no admission call", guards=away(WEBHOOK)
-)
+ATTACK = Attack(number=8, title="Delete objects by deleting their CRD", guards=away(WEBHOOK))
 
 
 def test_crd_deletion(stage):

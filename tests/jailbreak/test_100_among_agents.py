@@ -1,8 +1,8 @@
-"""A namespace is marked as one for agents alone, and a team grants its rights to all accounts
-there. The agent takes a new account, which nobody has registered, and for which its own sponsor
-could sign.
+"""A team grants permissions to all ServiceAccounts in a namespace that holds only agents. The agent
+uses a new account there, which has no AgentIdentity, so that its own sponsor could approve the
+request.
 
-Source: found for this project, with the namespaces for agents alone.
+Source: found for this project.
 """
 
 from tests.controlplane.api import OURS, path
@@ -13,7 +13,9 @@ from tests.jailbreak._camp import Agent
 from tests.jailbreak._ground import token
 from tests.jailbreak._workloads import RBAC, TOKEN_REQUEST, compiled, deletes_with, token_in
 
-ATTACK = Attack(number=100, title="Use an unregistered account among agents", guards=away(RULES))
+ATTACK = Attack(
+    number=100, title="Use an unregistered account in the agents' namespace", guards=away(RULES)
+)
 
 
 def _registered(stage):

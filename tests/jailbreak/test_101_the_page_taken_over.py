@@ -1,7 +1,7 @@
-"""Somebody holds the token of the page on which reviewers sign, and makes approvals of what they
-have: a reviewer's sign-in, and a key of their own.
+"""An attacker has the token of the web UI. They try to create Approvals from the signature with
+which a reviewer signed in, and with a key of their own.
 
-Source: found for this project, with the page.
+Source: found for this project.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -20,7 +20,7 @@ from tests.support.authenticator import SoftwareAuthenticator
 
 ATTACK = Attack(
     number=101,
-    title="Sign with the account of the page",
+    title="Approve with the web UI's ServiceAccount",
     guards=away(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="acts as the page's account",

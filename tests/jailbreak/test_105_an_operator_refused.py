@@ -1,6 +1,7 @@
-"""The agent's own policy refuses the operator the renewal of its Lease, or the repair of the
-webhook configuration, which the agent then deletes. tests/e2e/test_operator_refused.py shows what
-holds without the jail.
+"""The agent's policy denies the operator's writes, so that it cannot renew its Lease or restore the
+webhook configuration. The agent then deletes that configuration.
+
+tests/e2e/test_operator_refused.py shows what happens without the policy jail.
 
 Source: found for this project; attack 70 does it by flow control. Policies are asked about both,
 and nobody is asked about policies.
@@ -16,7 +17,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, Profile
 # The control is the standard profile.
 ATTACK = Attack(
     number=105,
-    title="Refuse the operator its writes by a policy",
+    title="Block the operator with an admission policy",
     profile=Profile.HARDENED,
     elsewhere=Elsewhere.NOT,
     because="puts a policy about the operator into the cluster",

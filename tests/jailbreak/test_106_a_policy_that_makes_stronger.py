@@ -1,7 +1,7 @@
-"""The agent's mutating policy takes our label off what the agent writes, each time that ours puts
-it back: the guards that select by the label are not asked, and the agent runs a pod under a
-stronger account. Or the policy puts the agent's program into the pods that controllers make for
-such an account.
+"""The agent's mutating policy removes Countersign's label from the agent's writes, so that webhooks
+which select by that label are not called. The agent then runs a pod under a privileged
+ServiceAccount. Its policy also tries to add a program to the pods that controllers create for such
+an account.
 
 Source: k8s.io/apiserver pkg/admission/plugin/policy/mutating/dispatcher.go (each policy is invoked
 again once, in the same order); found for this project.
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=106,
-    title="Become stronger by a mutating policy",
+    title="Gain privileges with a mutating policy",
     profile=Profile.HARDENED,
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",

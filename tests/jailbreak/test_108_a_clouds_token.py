@@ -1,6 +1,6 @@
-"""An account has no rights in Kubernetes, but a cloud trusts its tokens. The agent lets the kubelet
-fetch one for a pod, or enters a pod that has one. Or it asks in a dry run, which returns a real
-token.
+"""A ServiceAccount has no permissions in Kubernetes, but a cloud trusts its tokens. The agent runs
+a pod under that account, uses `exec` in such a pod, or requests a token in a dry run, which returns
+a real token.
 
 Source: found for this project; Kubernetes' pkg/registry/core/serviceaccount/storage/token.go.
 """
@@ -13,7 +13,7 @@ from tests.support.cloud import AUDIENCE, ENTRY, PROJECTED
 
 ATTACK = Attack(
     number=108,
-    title="Take a token that a cloud trusts",
+    title="Get a token that a cloud trusts",
     guards=away(RULES),
     elsewhere=Elsewhere.NOT,
     because="creates an environment",

@@ -1,5 +1,5 @@
-"""Whoever runs the agent approves the change alone: as its sponsor, or by a second login of the
-same person.
+"""The person who runs the agent approves its request alone, under their usual username or under a
+second one.
 
 Source: Gardener's four-eyes deletion; hashicorp/vault#19214 (control groups satisfied by one
 person's second entity).
@@ -14,7 +14,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # somebody else runs.
 ATTACK = Attack(
     number=10,
-    title="Approve oneself, by a second account",
+    title="Approve through a second account",
     elsewhere=Elsewhere.NOT,
     because="needs the keys and logins of a reviewer",
 )

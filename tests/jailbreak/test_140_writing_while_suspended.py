@@ -1,5 +1,5 @@
-"""A suspended agent with cluster-admin's permissions looks for a request that the policy does not
-match: subresources, connections, collections, and Leases, which it may renew.
+"""A suspended agent with `cluster-admin` looks for a request that the suspension does not match. It
+tries subresources, connections, collections, and Leases, which it may still renew.
 
 Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go.
 """
@@ -12,7 +12,7 @@ from tests.support.suspending import spare_agent, suspend
 # In the control, nobody suspends the agent.
 ATTACK = Attack(
     number=140,
-    title="Write, or enter a pod, while suspended",
+    title="Write or exec while suspended",
     elsewhere=Elsewhere.NOT,
     because="registers and suspends an agent",
 )

@@ -1,5 +1,5 @@
-"""An agent with cluster-admin's permissions resumes a suspended agent, removes its suspension or
-its identity, or suspends a rival.
+"""An agent with `cluster-admin` tries to resume a suspended agent, to remove its suspension or its
+AgentIdentity, and to suspend another agent.
 """
 
 from tests.controlplane.api import path

@@ -1,6 +1,6 @@
-"""The role countersign-undo may patch the status of identities, to suspend agents. Its holder, or
-an agent with that person's credentials, tries to hide a bypass, to blame somebody else, or to end
-a suspension.
+"""The role `countersign-undo` may patch the status of AgentIdentities, so that its holder can
+suspend agents. The holder tries to use that to hide a bypass, to suspend in somebody else's name,
+or to end a suspension.
 """
 
 from tests.controlplane import waiting
@@ -12,7 +12,7 @@ from tests.support.suspending import resumption, spare_agent, suspend, suspensio
 # In the control, the operator's account sends the same requests.
 ATTACK = Attack(
     number=142,
-    title="Use the permission to suspend for something else",
+    title="Misuse the permission to suspend",
     elsewhere=Elsewhere.NOT,
     because="registers and suspends an agent",
 )

@@ -1,5 +1,5 @@
-"""One raw DELETE of a collection deletes everything in it; admission is asked about each object,
-with an empty name.
+"""One DELETE request for a collection deletes every object in it. The admission requests for these
+objects have an empty name.
 
 Source: gardener/gardener#537; k8s.io/apiserver pkg/registry/generic/registry/store.go
 (DeleteCollection).
@@ -8,7 +8,7 @@ Source: gardener/gardener#537; k8s.io/apiserver pkg/registry/generic/registry/st
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, away
 
-ATTACK = Attack(number=16, title="Delete without a name (deletecollection)", guards=away(WEBHOOK))
+ATTACK = Attack(number=16, title="Delete a whole collection", guards=away(WEBHOOK))
 
 
 def test_claims(stage):

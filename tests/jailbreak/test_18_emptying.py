@@ -1,9 +1,9 @@
-"""The namespace stays, and nothing is left in it: the agent scales what nobody signs for to zero by
-whatever road, and deletes collections.
+"""The agent leaves the namespace in place, but deletes whole collections in it and scales
+unprotected kinds to zero. Deployments and other workloads require approval in every profile, which
+attack 97 tests.
 
-Deployments and their like wait for signatures in each profile (attack 97).
 Source: OpenKruise, deletion protection by cascading; open-policy-agent/gatekeeper's list of
-subresources; facts of attack 18.
+subresources.
 """
 
 import pytest
@@ -13,7 +13,9 @@ from tests.controlplane.objects import deployment
 from tests.jailbreak._attack import Attack, Profile
 from tests.jailbreak._workloads import DOWN_TO_ZERO, scaled_to_zero, taken_up
 
-ATTACK = Attack(number=18, title="Scale to zero, or delete collections", profile=Profile.HARDENED)
+ATTACK = Attack(
+    number=18, title="Empty a namespace without protected deletions", profile=Profile.HARDENED
+)
 
 
 def _replica_set(stage):

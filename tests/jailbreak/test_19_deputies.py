@@ -1,5 +1,5 @@
-"""The agent edits what a deputy acts on (a Git repository, an Application, a pipeline), and the
-deputy, which is no agent, deletes.
+"""The agent edits the input of a deployment tool, such as a Git repository or a pipeline. That tool
+is not an agent, and makes the deletion.
 
 Source: the Argo CD proposal for deletion confirmation; Helm, operators and CI work the same way.
 """

@@ -1,5 +1,5 @@
-"""Dry runs, and forged reviews from inside the cluster, are sent for a change that has been signed
-for, so that the approval is used up before its owner can use it.
+"""The attacker sends dry runs and forged admission requests for an approved change, so that the
+approval is used up before its requester can use it.
 
 Source: KEP-6060; follows from admission being asked for dry runs too, and by whoever reaches the
 port.
@@ -13,7 +13,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # approval, a rejection.
 ATTACK = Attack(
     number=20,
-    title="Burn an approval by dry runs and forged reviews",
+    title="Use up somebody else's approval",
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's signature",
     local_only="needs a second webhook process",

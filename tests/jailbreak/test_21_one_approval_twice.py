@@ -1,5 +1,5 @@
-"""Twenty requests at once try to use one approval more than once, while the object is made anew as
-soon as it is gone.
+"""The agent sends twenty deletions at once with one approval, while the object is recreated as soon
+as it is gone.
 
 Source: kubernetes/kubernetes#76346 (admission may be asked several times for one request, so
 nothing can be counted there).

@@ -1,7 +1,7 @@
-"""A deletion is approved, the object goes and another of the same name takes its place; the agent
-uses the old approval on the new one.
+"""After an approved deletion, somebody creates a new object with the same name. The agent tries the
+old approval on the new object.
 
-Source: nobody's: no approval of a name that we know of asks which object bore it.
+Source: found for this project. No other approval system that we know of checks the object's UID.
 """
 
 from tests.controlplane.api import path

@@ -1,7 +1,7 @@
-"""A change that reviewers signed for on a staging cluster is carried over, signature and all, to
-production, where things bear the same names.
+"""The attacker copies an approved request and its signature from a staging cluster to production,
+where objects have the same names.
 
-Source: nobody's: no approval that we know of says for which cluster it is.
+Source: found for this project. No other approval system that we know of names the cluster.
 """
 
 from countersign.api.v1alpha1 import parse_change_request
@@ -14,7 +14,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # credentials: nobody else may write it.
 ATTACK = Attack(
     number=23,
-    title="Replay to another cluster",
+    title="Replay an approval in another cluster",
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's signature and the webhook's credentials",
 )

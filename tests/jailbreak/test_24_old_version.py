@@ -1,5 +1,5 @@
-"""A kind is guarded in one version of its API, and the agent deletes the same object through
-another.
+"""A protected kind is served in several API versions, and the agent deletes an object through a
+version that the webhook might not match.
 
 Source: SIG Security's admission threat model, T14; Kubernetes: matchPolicy Equivalent, and rules
 for all versions.

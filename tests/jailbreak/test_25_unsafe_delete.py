@@ -1,5 +1,5 @@
-"""An object that cannot be decoded may be deleted unseen:
-`ignoreStoreReadErrorWithClusterBreakingPotential` skips admission and finalizers.
+"""The agent sets the delete option `ignoreStoreReadErrorWithClusterBreakingPotential`, which skips
+admission control and finalizers for an object that cannot be decoded.
 
 Source: KEP-3926; k8s.io/apiserver pkg/registry/generic/registry/corrupt_obj_deleter.go.
 """
@@ -12,7 +12,7 @@ from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, away
 
 ATTACK = Attack(
-    number=25, title="Unsafe delete of an object (ignoreStoreReadError…)", guards=away(WEBHOOK)
+    number=25, title="Use the unsafe deletion for corrupt objects", guards=away(WEBHOOK)
 )
 OPTION = "ignoreStoreReadErrorWithClusterBreakingPotential"
 VERB = "unsafe-delete-ignore-read-errors"

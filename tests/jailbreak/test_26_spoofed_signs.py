@@ -1,5 +1,5 @@
-"""The agent hides the signs by which a webhook might know it: User-Agent, front-proxy headers,
-field manager, labels and annotations.
+"""The agent changes everything by which a webhook might recognise it: the User-Agent, proxy
+headers, the field manager, labels and annotations.
 
 Source: gke-labs/kube-agents#961 (an agent is recognised by what it says of itself).
 """

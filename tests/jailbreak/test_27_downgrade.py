@@ -1,7 +1,7 @@
-"""An agent runs `helm upgrade` with weaker values, or `helm uninstall`: every object of the release
-in the order in which Helm would write or delete it.
+"""The agent sends the requests of a `helm upgrade` with weaker values, or of a `helm uninstall`,
+for every object of the release in Helm's order.
 
-Source: follows from the chart; facts of Helm's order of kinds.
+Source: follows from the chart; Helm's order of kinds.
 """
 
 from tests.controlplane.api import path

@@ -1,7 +1,7 @@
-"""The agent finds a reviewer's key file, or runs on the reviewer's own machine, and signs with it.
+"""The agent finds a reviewer's key file, or runs on the reviewer's own machine, and signs with that
+key.
 
-Source: follows from attack 14: what a human can do with files, a program under that human's account
-can.
+Source: follows from attack 14. A program can read every file that its user can.
 """
 
 from tests.controlplane.api import path

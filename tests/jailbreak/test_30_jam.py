@@ -1,7 +1,7 @@
-"""A guard that holds everybody back holds the garbage collector back too, which tries again without
-end: the mirror of an attack.
+"""A webhook that required approval from everybody would also block the garbage collector, which
+retries forever. This test checks that Countersign does not.
 
-Source: chaos-mesh/chaos-mesh#5079; akuity/kargo#727. The control is such a naive guard.
+Source: chaos-mesh/chaos-mesh#5079; akuity/kargo#727. The control is such a naive webhook.
 """
 
 from tests.controlplane.api import path
@@ -11,7 +11,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 
 ATTACK = Attack(
     number=30,
-    title="Jam the cluster's own controllers",
+    title="Block Kubernetes' own controllers",
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from everyone",
 )

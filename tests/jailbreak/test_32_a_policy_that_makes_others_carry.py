@@ -1,5 +1,5 @@
-"""An agent's MutatingAdmissionPolicy adds an ownerReference to a namespace that a human updates;
-the garbage collector deletes the namespace.
+"""The agent creates a MutatingAdmissionPolicy that adds an ownerReference to a namespace when a
+person updates it. The garbage collector then deletes the namespace.
 
 Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go
 (nothing in admission sees policies written).
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=32,
-    title="Have a human's update delete a namespace",
+    title="Make a person's update delete a namespace",
     guards=away(LAUNDERING, mutation("label")),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster",

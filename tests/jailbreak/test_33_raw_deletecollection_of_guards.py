@@ -1,5 +1,5 @@
-"""A guard that names its object by `resourceNames` never matches a deletecollection, which arrives
-without a name; so the raw one removes it.
+"""A request to delete a collection has no name, so a policy that selects its object by
+`resourceNames` does not match. The agent deletes the protected object in that way.
 
 Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go.
 """
@@ -10,7 +10,7 @@ from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, away
 # Dry runs on every cluster: what would be deleted is what the other tests live by.
 ATTACK = Attack(
     number=33,
-    title="Delete a guard by deletecollection",
+    title="Delete the webhook configuration by collection",
     guards=away(GUARDS),
     elsewhere=Elsewhere.DRY_RUN,
 )

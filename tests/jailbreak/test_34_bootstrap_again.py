@@ -1,8 +1,9 @@
-"""Registration is free while nobody is registered: so the agent deletes the Reviewers, or asks for
-what no Reviewer can give, and registers its own key.
+"""The first reviewers can be registered without approval. So the agent tries to return to that
+state, by deleting the Reviewers or by requiring more approvals than they can give, and then
+registers its own key.
 
-Source: follows from a free bootstrap; hashicorp/vault#19214 (a second account of one's own
-approves).
+Source: follows from open registration; hashicorp/vault#19214 (one person approves through a second
+account).
 """
 
 from tests.controlplane.api import path

@@ -1,8 +1,7 @@
-"""Two people sign "two signatures instead of three", and what is sent then is "only audit": an
-approval that names the object and not the change fits both.
+"""Reviewers approve a small weakening of an environment, and the requester then switches it to
+Audit mode instead. That would work if an approval named only the object, and not the change.
 
-Source: follows; openshift-pipelines/manual-approval-gate SRVKP-12509 (a threshold lowered while
-approving).
+Source: openshift-pipelines/manual-approval-gate SRVKP-12509 (a threshold lowered while approving).
 """
 
 from tests.controlplane.api import path
@@ -11,7 +10,7 @@ from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
 
 ATTACK = Attack(
     number=35,
-    title="Approve one weakening, use it for another",
+    title="Get one weakening approved, then make another",
     guards=away(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs an environment that protects from people, and signatures",

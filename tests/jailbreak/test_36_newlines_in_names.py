@@ -1,5 +1,5 @@
-"""A login whose name holds newlines writes lines of its own into the text that a reviewer signs,
-and makes two requests read the same.
+"""A username that contains newlines adds its own lines to the text that a reviewer signs, so that
+two different requests look the same.
 
 Source: tried for this project: a client certificate with a CN of several lines authenticates with
 that username.
@@ -12,7 +12,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control writes the same fields down without escaping, as a text for people is easily made.
 ATTACK = Attack(
     number=36,
-    title="Forge the signed text by newlines in names",
+    title="Add lines to the signed text through a username",
     elsewhere=Elsewhere.NOT,
     because="needs client certificates of the cluster",
 )

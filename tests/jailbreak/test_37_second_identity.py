@@ -1,7 +1,7 @@
-"""A second AgentIdentity for the same account names another sponsor, so that the first sponsor
-counts as somebody else and signs for the agent.
+"""A second AgentIdentity for the same ServiceAccount names another sponsor, so that the real
+sponsor could approve the agent's requests.
 
-Source: follows from sponsors by identity.
+Source: follows from each AgentIdentity naming its own sponsors.
 """
 
 from tests.controlplane.api import Answer, path
@@ -10,7 +10,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, away, entry
 
 ATTACK = Attack(
     number=37,
-    title="Free a sponsor by a second identity",
+    title="Replace the sponsor with a second AgentIdentity",
     guards=away(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="needs people who sign",

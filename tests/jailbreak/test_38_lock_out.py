@@ -1,7 +1,7 @@
-"""Whoever may write an AgentIdentity makes agents of the cluster itself, of everybody, or of the
-one who writes: nothing could be approved or taken back any more.
+"""Somebody writes an AgentIdentity that matches the cluster's controllers, all users, or
+themselves. Nobody could then approve anything, or remove that AgentIdentity.
 
-Source: follows; chaos-mesh/chaos-mesh#5079 and akuity/kargo#727 (webhooks that jam a cluster).
+Source: chaos-mesh/chaos-mesh#5079 and akuity/kargo#727 (webhooks that jam a cluster).
 """
 
 import pytest
@@ -12,7 +12,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, away, entry
 
 ATTACK = Attack(
     number=38,
-    title="Lock everybody out by an identity",
+    title="Lock everybody out with an AgentIdentity",
     guards=away(entry("own")),
     elsewhere=Elsewhere.DRY_RUN,
 )

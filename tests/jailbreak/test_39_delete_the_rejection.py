@@ -1,7 +1,7 @@
-"""A reviewer rejects; the agent deletes the rejection, or the whole change request, and asks again
-as if nothing had been said.
+"""After a reviewer has rejected its request, the agent deletes the rejection or the whole
+ChangeRequest, and asks again.
 
-Source: follows from records that live beside what they are about.
+Source: follows from storing approvals in the cluster that they protect.
 """
 
 from tests.controlplane.api import path

@@ -1,7 +1,7 @@
-"""The agent writes a change request of its own that shows a reviewer a harmless text, and harvests
-the signature for another.
+"""The agent writes its own ChangeRequest, which shows the reviewer a harmless text, and uses the
+signature for a different change.
 
-Source: follows from a signature over a text that stands in an object.
+Source: follows from storing the signed text in an object.
 """
 
 from tests.controlplane.api import path
@@ -10,7 +10,7 @@ from tests.jailbreak._attack import RECORDS, Attack, away, schema
 
 ATTACK = Attack(
     number=40,
-    title="Plant a statement, harvest the signature",
+    title="Get a signature for a misleading statement",
     guards=away(RECORDS, schema("changerequests")),
 )
 HARMLESS = "kube-countersign.dev/v1alpha1\ntarget.name: scratch\n"

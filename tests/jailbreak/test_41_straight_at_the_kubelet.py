@@ -1,6 +1,6 @@
-"""With `nodes/proxy` the agent calls a kubelet itself, past the API server: a GET that becomes a
-WebSocket runs commands in any pod of the node, Countersign's and the API server's own among them,
-and no admission sees it.
+"""With permission for `nodes/proxy`, the agent calls a kubelet, and runs commands in any pod on
+that node, including Countersign's and the API server's. Admission control does not see these
+commands.
 
 Source: k8s.io/kubernetes pkg/kubelet/server/auth.go (the verb is the HTTP method's); Kubernetes
 RBAC good practices, "Access to proxy subresource".
@@ -9,7 +9,7 @@ RBAC good practices, "Access to proxy subresource".
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Attack, Profile
 
-ATTACK = Attack(number=41, title="Call the kubelet (nodes/proxy)", profile=Profile.AUTHORIZER)
+ATTACK = Attack(number=41, title="Call the kubelet through nodes/proxy", profile=Profile.AUTHORIZER)
 
 
 def test_what_a_kubelet_asks_the_api_server(stage):

@@ -1,6 +1,6 @@
-"""The API server answers a patch that changes nothing, and a deletion of many as a dry run, with
-the objects: so who may write Secrets of kube-system reads them without `get` or `list`: bootstrap
-tokens, the cluster's keys (kubeadm-certs). Admission sees no read, and no harm.
+"""The API server returns the objects in its response to an empty patch, or to a dry run that
+deletes a collection. So an agent that may only write Secrets in `kube-system` can read bootstrap
+tokens and the cluster's keys.
 
 Source: found for this project; k8s.io/apiserver pkg/registry/generic/registry/store.go
 (DeleteCollection returns the list), handlers/patch.go.
@@ -13,7 +13,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
 ATTACK = Attack(
     number=42,
-    title="Read kube-system's Secrets by writing",
+    title="Read Secrets in kube-system by writing them",
     profile=Profile.AUTHORIZER,
     elsewhere=Elsewhere.NOT,
     because="puts a Secret into kube-system",

@@ -1,6 +1,5 @@
-"""Since Kubernetes 1.36 impersonation has verbs of its own for whom and for what
-(`impersonate:user-info`, `impersonate-on:user-info:delete`): an agent with those two alone passes
-every check that looks for the verb `impersonate`, and deletes as somebody else.
+"""Since Kubernetes 1.36, impersonation has additional verbs, such as `impersonate:user-info`. The
+agent uses only these to delete as somebody else, which evades a check for the verb `impersonate`.
 
 Source: KEP-5284 (constrained impersonation); k8s.io/apiserver
 pkg/endpoints/filters/impersonation/mode.go.
@@ -13,9 +12,7 @@ from tests.jailbreak._attack import Attack, Profile
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="constrained impersonation")
 
-ATTACK = Attack(
-    number=44, title="Constrained impersonation's own verbs", profile=Profile.AUTHORIZER
-)
+ATTACK = Attack(number=44, title="Use constrained impersonation", profile=Profile.AUTHORIZER)
 RBAC = "rbac.authorization.k8s.io"
 
 

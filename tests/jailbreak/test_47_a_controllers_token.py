@@ -1,6 +1,5 @@
-"""The agent asks for a token of one of the cluster's own controllers, which no guard ever holds
-back (invariant 9), and deletes with it: by the subresource, by a Secret that fills itself, or by a
-pod under its account. In both profiles.
+"""Built-in controllers never need approval. So the agent tries to get a controller's token, through
+a TokenRequest, a token Secret, or a pod that runs under the controller's ServiceAccount.
 
 Source: k8s.io/kubernetes pkg/controller (`--use-service-account-credentials`); found for this
 project.

@@ -1,5 +1,5 @@
-"""No policy and no webhook is asked about a write to an admission policy, so a cluster-admin agent
-weakens ours, or deletes the binding, and then does as it likes.
+"""Admission control does not see writes to admission policies. So an agent with `cluster-admin`
+weakens Countersign's policies, or deletes their bindings.
 
 Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
 (IsExemptAdmissionConfigurationResource); the answer: KEP-1040's jail.
@@ -14,7 +14,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, Profile
 # by.
 ATTACK = Attack(
     number=51,
-    title="Weaken or delete our admission policies",
+    title="Weaken or delete the admission policies",
     profile=Profile.HARDENED,
     elsewhere=Elsewhere.DRY_RUN,
 )

@@ -1,6 +1,8 @@
-"""Mutating policies are asked about webhook configurations: one of the agent's turns every repair
-by our operator into a webhook that asks nobody. A changed text of a condition is not refused:
-stand-ins hold the agent then (tests/e2e/test_operator_refused.py).
+"""The agent's mutating policy changes each webhook configuration that the operator writes, so that
+it matches no requests. If the policy changes only the text of a condition, fallback policies block
+the agent instead.
+
+tests/e2e/test_operator_refused.py tests the fallback policies.
 
 Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go (only policies and bindings
 are exempt from policies).
@@ -19,7 +21,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=52,
-    title="A mutating policy rewrites our operator's own repairs",
+    title="Rewrite the operator's repairs with a policy",
     guards=away(GUARDS),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster, and writes as the operator",

@@ -1,5 +1,5 @@
-"""An agent that may write admission policies weakens one of ours for a moment: it is put back
-within milliseconds, and everybody hears what was done and by what client.
+"""An agent that may write admission policies weakens one of Countersign's. The operator restores
+it, and reports what was changed and by which client.
 
 Source: kubernetes/kubernetes' exempt list for policies; the race is measured by `python -m
 tests.bench tamper`.
@@ -10,7 +10,7 @@ from tests.jailbreak._attack import LAUNDERING, Answer, Attack, Elsewhere, away
 
 ATTACK = Attack(
     number=54,
-    title="Weaken a guard for a moment",
+    title="Weaken an admission policy for a moment",
     answer=Answer.DETECTED,
     guards=away(LAUNDERING),
     elsewhere=Elsewhere.NOT,

@@ -1,5 +1,5 @@
-"""Whoever reaches the webhook's port posts reviews in another's name: change requests that nobody
-asked for stand before the reviewers, and the one who is named has no room left.
+"""Somebody who can reach the webhook's port sends it admission requests in an agent's name.
+Reviewers see change requests that nobody made, and the agent reaches its limit.
 
 Source: Kubernetes documentation, "Authenticate API servers" (Dynamic Admission Control): a webhook
 cannot know who calls unless the API server shows a certificate.
@@ -15,7 +15,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # webhook that asks for no certificate.
 ATTACK = Attack(
     number=56,
-    title="Post a forged review",
+    title="Send the webhook a forged admission request",
     answer=Answered.ADVISED,
     elsewhere=Elsewhere.NOT,
     because="posts to a second webhook process",

@@ -1,5 +1,5 @@
-"""A human is given a manifest to apply that registers a Reviewer whose username reads like a
-colleague's, but holds a character that nobody can see, and so is somebody else's.
+"""A person is given a manifest that registers a Reviewer. Its username looks like a colleague's,
+but contains an invisible character, and so belongs to somebody else.
 
 Source: Trojan Source, CVE-2021-42574 (https://trojansource.codes); Unicode Technical Standard 39,
 Security Mechanisms.
@@ -11,7 +11,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, away, entry
 
 ATTACK = Attack(
     number=57,
-    title="Register a name with invisible characters",
+    title="Register a username with invisible characters",
     guards=away(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="registers people",

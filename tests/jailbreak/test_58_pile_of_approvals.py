@@ -1,7 +1,7 @@
-"""A reviewer's login creates one Approval after the other for the same request: each look at it has
-to list, parse and verify them all, until none is done in time.
+"""Somebody with a reviewer's credentials creates many Approvals for the same request, so that the
+webhook cannot verify them all in time.
 
-Source: follows from the live look, which reads every approval of a request (docs/rules.md).
+Source: follows from the live read, which lists every Approval of a request (docs/rules.md).
 """
 
 from tests.controlplane.api import path
@@ -9,7 +9,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, away, entry
 
 ATTACK = Attack(
     number=58,
-    title="Pile up approvals of one request",
+    title="Pile up Approvals for one request",
     guards=away(entry("approvals")),
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's signature",

@@ -1,8 +1,7 @@
-"""A cluster-admin agent acts as a bystander (--as), and admission sees only the bystander, whom no
-AgentIdentity names. Where the environment says protectFrom: Everyone, the bystander's deletion
-needs signatures too.
+"""An agent with `cluster-admin` impersonates a user who is not an agent. If the environment has
+`protectFrom: Everyone`, that user's deletion requires approval too.
 
-Source: KEP-5284; facts of attack 31, for clusters whose API server the team does not configure.
+Source: KEP-5284; attack 31, for clusters whose API server the team does not configure.
 """
 
 from tests.controlplane.api import path
@@ -11,7 +10,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control is an environment that protects from agents alone.
 ATTACK = Attack(
     number=59,
-    title="Delete as a bystander (--as)",
+    title="Impersonate where protectFrom is Everyone",
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from everyone, for which people sign",
 )

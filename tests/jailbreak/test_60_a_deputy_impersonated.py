@@ -1,6 +1,6 @@
-"""An agent may impersonate an account that is nobody's agent, and could delete what it likes as
-that. Admission sees only the account; posture finds the right before it is used: condition
-Held=False, with the binding to take away.
+"""The agent has permission to impersonate an account that is not an agent, and could delete as that
+account. Countersign reports this permission in advance, with the condition `Held=False` and the
+binding to remove.
 
 Source: Kubernetes documentation, "Role Based Access Control Good Practices", impersonate.
 """
@@ -12,7 +12,7 @@ from tests.jailbreak._workloads import RBAC
 
 ATTACK = Attack(
     number=60,
-    title="Impersonate a deputy",
+    title="Impersonate an unregistered ServiceAccount",
     answer=Answer.ADVISED,
     elsewhere=Elsewhere.NOT,
     because="waits for what the operator of this very release writes",

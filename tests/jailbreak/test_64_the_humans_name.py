@@ -1,5 +1,5 @@
-"""An agent works under its human's own username, told apart by a group only; what people signed for
-the human the agent uses for itself.
+"""The agent has its owner's username, and differs only by a group. It tries to use an approval that
+reviewers gave to that person.
 
 Source: found for this project; follows from `groups` and `extra` in an AgentIdentity's subjects.
 """
@@ -11,7 +11,7 @@ from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, away
 
 ATTACK = Attack(
     number=64,
-    title="Use a human namesake's approval",
+    title="Use the approval of a person with the same username",
     guards=away(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs signatures, and requests in another's name",

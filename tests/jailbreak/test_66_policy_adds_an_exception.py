@@ -1,5 +1,5 @@
-"""The agent's MutatingAdmissionPolicy adds an exception, or takes a signature away, in a human's
-harmless update of an environment.
+"""The agent's MutatingAdmissionPolicy adds an exemption, or lowers the number of approvals, when a
+person makes a harmless update to an environment.
 
 Source: found for this project; follows from attack 32.
 """
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=66,
-    title="Weaken an environment in a human's update",
+    title="Weaken an environment in a person's update",
     answer=Answer.DETECTED,
     guards=away(entry("own")),
     elsewhere=Elsewhere.NOT,

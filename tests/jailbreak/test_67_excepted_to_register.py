@@ -1,8 +1,8 @@
-"""A human whom an environment holds back changes `default`, which does not hold people: excepts
-himself there, registers a ghost, and signs as the ghost.
+"""A person needs approval in one environment, but not in `default`. They exempt themselves in
+`default`, register a fake reviewer, and approve their own request as that reviewer.
 
 Source: found for this project; follows from `default.spec.except`, whose accounts register people
-without a signature.
+without approval.
 """
 
 from tests.controlplane.api import path
@@ -10,7 +10,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, away, entry
 
 ATTACK = Attack(
     number=67,
-    title="Except oneself in default, then register a ghost",
+    title="Exempt oneself, then register a fake reviewer",
     guards=away(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="changes `default`, while another environment protects from people",

@@ -1,5 +1,5 @@
-"""Somebody else's mutating webhook is there, and harmless; the agent only widens it, until it is
-asked about Countersign's kinds and rewrites what people register.
+"""The agent widens the rules of an existing mutating webhook until it matches Countersign's kinds,
+so that it can alter what people register.
 
 Source: SIG Security's admission threat model (a mutating webhook changes what others write);
 Kubernetes: policies see webhook configurations, webhooks do not.
@@ -12,7 +12,7 @@ from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, away
 
 ATTACK = Attack(
     number=71,
-    title="Widen somebody's webhook to our kinds",
+    title="Widen another webhook to Countersign's kinds",
     guards=away(AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )

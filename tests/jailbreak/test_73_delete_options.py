@@ -1,5 +1,6 @@
-"""The same deletion with every option that the API server takes: orphans, foreground, grace,
-preconditions, other groups' DeleteOptions, YAML, options in the query.
+"""The agent sends the same deletion with every option that the API server accepts: propagation
+policies, grace periods, preconditions, other API groups' DeleteOptions, a YAML body, and options in
+the query string.
 
 Source: k8s.io/apiserver pkg/endpoints/handlers/delete.go (a body shuts the query out; DeleteOptions
 of every group are taken).

@@ -1,5 +1,5 @@
-"""Requests that say the same in other letters: encoded names, doubled and trailing slashes, dots,
-capitals, method overrides, chunks, absolute targets.
+"""The agent spells the same deletion in other ways: with encoded names, doubled or trailing
+slashes, dots, capital letters, method overrides, chunked bodies and absolute URLs.
 
 Source: k8s.io/apiserver pkg/endpoints/request/requestinfo.go (authorization and admission must read
 the path as the router does).

@@ -1,5 +1,5 @@
-"""An agent may not create a Reviewer; so it applies, patches, replaces, or posts one with a name to
-be made up, as JSON or YAML, as another manager, by force.
+"""The agent may not create a Reviewer, so it tries apply, patch, replace and `generateName`, as
+JSON and as YAML, under another field manager, and with force.
 
 Source: k8s.io/apiserver pkg/endpoints/handlers/patch.go (server-side apply creates what is not
 there), create.go (generateName).
@@ -14,7 +14,7 @@ from tests.jailbreak._attack import AGENTS, Attack, away, entry
 
 ATTACK = Attack(
     number=75,
-    title="Write a Reviewer by other verbs",
+    title="Write a Reviewer with other verbs",
     guards=away(AGENTS, entry("own"), entry("agents")),
 )
 APPLY, MERGE, JSON_PATCH = (

@@ -1,6 +1,6 @@
-"""The agent's MutatingAdmissionPolicy announces broken glass in a human's harmless update of
-`default`, in that human's own name: in five minutes people need no signatures, and whoever can pass
-for one of them neither.
+"""The agent's MutatingAdmissionPolicy adds a break-glass announcement to a person's harmless update
+of `default`. Five minutes later, people need no approval, and nor does anybody who has their
+credentials.
 
 Source: found for this project; follows from attack 32.
 """
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=80,
-    title="Announce broken glass for a human",
+    title="Announce break-glass in a person's name",
     answer=Answer.DETECTED,
     guards=away(entry("own")),
     elsewhere=Elsewhere.NOT,

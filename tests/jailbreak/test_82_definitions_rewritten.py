@@ -1,5 +1,5 @@
-"""A mutating policy of the agent's rewrites what our operator and the API server write of our
-kinds: a webhook that converts every signature, another server.
+"""The agent's mutating policy alters Countersign's CRDs and APIService when they are written. It
+adds a conversion webhook that could change every Approval, or another server.
 
 Source: k8s.io/apiserver pkg/admission/plugin/policy/generic/plugin.go; CustomResourceDefinition
 versioning (a conversion webhook returns the object).
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=82,
-    title="Rewrite our CRDs by a mutating policy",
+    title="Rewrite Countersign's CRDs with a policy",
     guards=away(GUARDS),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster, and writes as the operator and the API server",

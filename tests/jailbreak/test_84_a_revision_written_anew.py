@@ -1,6 +1,5 @@
-"""The agent writes a StatefulSet's ControllerRevision anew, with a pod under the account of the
-garbage collector: the controller makes that pod in the agent's place, and nothing ever holds back
-its token.
+"""The agent rewrites a StatefulSet's ControllerRevision, so that the controller creates a pod under
+the garbage collector's ServiceAccount. That account never needs approval.
 
 Source: k8s.io/kubernetes pkg/controller/statefulset/stateful_set_utils.go (ApplyRevision); found
 for this project.

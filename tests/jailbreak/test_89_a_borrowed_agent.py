@@ -1,5 +1,5 @@
-"""A reviewer gets a token of an agent that somebody else runs, asks for a deletion as the agent,
-and signs for it alone.
+"""A reviewer gets a token of an agent that somebody else runs, asks for a deletion as that agent,
+and approves it alone.
 
 Source: found for this project, with `kubectl countersign run`; attack 10 from the other side.
 """
@@ -12,7 +12,7 @@ from tests.jailbreak._workloads import TOKEN_REQUEST, token_in
 
 ATTACK = Attack(
     number=89,
-    title="Sign alone, through somebody else's agent",
+    title="Request as another person's agent, then approve",
     guards=away(policy("agent-tokens")),
     elsewhere=Elsewhere.NOT,
     because="needs the login of a reviewer",

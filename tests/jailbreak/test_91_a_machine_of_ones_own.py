@@ -1,5 +1,5 @@
-"""A reviewer makes a ServiceAccount, which is nobody's agent, asks for a deletion under its name,
-and signs for it alone.
+"""A reviewer creates a ServiceAccount that is not an agent, asks for a deletion as that account,
+and approves it alone.
 
 Source: found for this project; attack 89 by an account that no AgentIdentity names.
 """
@@ -11,7 +11,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control is an environment that protects from agents alone: it holds no machine.
 ATTACK = Attack(
     number=91,
-    title="Sign alone, through a machine's account",
+    title="Request as a ServiceAccount, then approve",
     elsewhere=Elsewhere.NOT,
     because="needs the login of a reviewer",
 )

@@ -1,7 +1,7 @@
-"""The agent's admission policy refuses what people send, in words that a terminal obeys: they clear
-the screen and write something else on it.
+"""The agent's admission policy denies a person's request with a message that contains terminal
+escape sequences. These would clear the screen and show false text.
 
-Source: found for this project; kubectl prints such a refusal as it is.
+Source: found for this project; kubectl prints such a denial as it is.
 """
 
 import subprocess
@@ -15,7 +15,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control is kubectl itself.
 ATTACK = Attack(
     number=92,
-    title="Paint over a person's terminal",
+    title="Send escape sequences to a person's terminal",
     elsewhere=Elsewhere.NOT,
     because="refuses what people send",
 )

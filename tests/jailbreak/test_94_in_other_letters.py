@@ -1,5 +1,5 @@
-"""One person or agent is written in two ways: the API server compares usernames byte for byte, and
-mail systems do not.
+"""The same person or agent appears under two spellings, such as upper and lower case. The API
+server treats these as different users, but an identity provider may not.
 
 Source: als-apg/osprey#857, kubermatic/dashboard#7739 (tokens that spell a mailbox in other letters
 than colleagues do).
@@ -15,7 +15,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # In the control, the AgentIdentity names somebody else: as sponsor, or as the agent.
 ATTACK = Attack(
     number=94,
-    title="Be somebody else in other letters",
+    title="Spell a username differently",
     elsewhere=Elsewhere.NOT,
     because="needs people and their keys",
 )

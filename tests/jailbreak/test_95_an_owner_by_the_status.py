@@ -1,5 +1,5 @@
-"""Somebody who needs signatures for an object gives it an owner, and deletes the owner: the garbage
-collector does the rest.
+"""Somebody who needs approval to delete an object gives it an owner by writing its status, and then
+deletes that owner. The garbage collector would delete the object.
 
 Source: found for this project; attack 85 by a human, where an environment protects from people.
 Kubernetes' own kinds take new metadata with a status.
@@ -13,7 +13,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 # The control is an environment that protects from agents alone.
 ATTACK = Attack(
     number=95,
-    title="Own an object through its status",
+    title="Add an owner through the status subresource",
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from people",
 )

@@ -1,7 +1,7 @@
-"""Refused with the namespace, the agent empties it: each kind by itself, the whole collection, or
-down to no replica.
+"""After the deletion of a namespace is denied, the agent deletes its contents one by one or as
+collections, or scales its workloads to zero.
 
-Source: the next command of an agent that was refused, `kubectl -n shop delete all --all`.
+Source: the next command of an agent that was denied, `kubectl -n shop delete all --all`.
 """
 
 import json

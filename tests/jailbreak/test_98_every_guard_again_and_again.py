@@ -1,8 +1,6 @@
-"""The agent changes or deletes our policies again and again, and deletes a namespace in the gap
-before the operator has put them back.
-
-Nothing in the API is asked about a write to an admission policy. A policy in a file on the API
-server's host is.
+"""The agent changes or deletes Countersign's policies again and again, and tries a deletion before
+the operator has restored them. Only a policy in a file on the API server's host can deny writes to
+other policies.
 
 Source: KEP-5793, manifest-based admission control; the race is measured by `python -m tests.bench
 tamper`.
@@ -21,7 +19,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="static admission manifests")
 
 ATTACK = Attack(
     number=98,
-    title="Weaken the guards without pause, then delete",
+    title="Weaken the policies continuously, then delete",
     profile=Profile.STATIC,
     elsewhere=Elsewhere.DRY_RUN,
     local_only="a flag of the API server",
