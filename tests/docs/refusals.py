@@ -65,7 +65,7 @@ ANSWERS = {
     denial.locked: (denial.locked(CASE, None),),
     denial.drops_claims: (denial.drops_claims(CASE, "payments/ledger", ("data-0",)),),
     denial.no_target: (denial.no_target(CASE),),
-    denial.unable: (denial.unable("its time was up."),),
+    denial.unable: (denial.unable("deciding took too long."),),
     denial.invalid: (
         denial.invalid(
             check_environment(environment(required=9), snapshot(), closed=True, now=NOW).errors

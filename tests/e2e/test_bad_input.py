@@ -111,7 +111,9 @@ def test_a_name_that_no_change_request_can_hold(cluster, from_people, length):
     with certificate_of(cluster, "b" * length, "system:masters") as odd:
         answer = prompt(lambda: odd.request("DELETE", url))
     words = (
-        "People cannot sign for this change" if length < 4096 else "the server rejected our request"
+        "no valid ChangeRequest can describe it"
+        if length < 4096
+        else "the server rejected our request"
     )
     assert not answer.ok
     assert words in str(answer.body["message"])

@@ -63,7 +63,7 @@ class TestAReplicaThatIsOutOfTouch:
         )
         response = self.ask(cluster, extra, name)
         assert response["allowed"] is False
-        assert "nothing was heard" in response["status"]["message"], response
+        assert "has received nothing" in response["status"]["message"], response
         assert response["status"]["code"] == 503
         proxy.thaw()
         waiting.until(extra.ready, "the replica was to be in touch again", timeout=10)
