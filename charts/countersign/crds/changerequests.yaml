@@ -434,7 +434,7 @@ spec:
                       maxItems: 5
                       type: array
                       x-kubernetes-list-type: atomic
-                    description: 'For a namespace: the names of up to five objects of each resource in status.impact.'
+                    description: 'For a namespace: the names of up to five objects of each resource, except PersistentVolumeClaims.'
                     maxProperties: 64
                     type: object
                 type: object
