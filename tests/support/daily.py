@@ -284,7 +284,7 @@ JOBS: Final = (
         ),
     ),
     Job(
-        "Install Jenkins, whose agents delete claims by its chart's Role",
+        "Install Jenkins, whose chart has a Role that can delete PVCs",
         (
             create("ServiceAccount", "jenkins", "ci"),
             role(
@@ -296,15 +296,15 @@ JOBS: Final = (
             bind("Role", "jenkins", "ci", to="jenkins", refused=True),
             runs("StatefulSet", "jenkins", within="ci", refused=True),
         ),
-        person="installs it, or takes the claims out of the Role",
+        person="installs it, or removes PVCs from that Role",
     ),
     Job(
-        "Give a CI account the role edit",
+        "Give a CI account the role `edit`, which can delete PVCs",
         (
             create("ServiceAccount", "ci", "team"),
             bind("ClusterRole", "edit", "team", to="ci", refused=True),
         ),
-        person="binds it: edit deletes claims",
+        person="creates the binding",
     ),
     Job(
         "Give a team the role view; make it a namespace with quota and network policy",
@@ -329,7 +329,7 @@ JOBS: Final = (
         ),
     ),
     Job(
-        "Install Prometheus with the right nodes/metrics",
+        "Install Prometheus with permission for `nodes/metrics`",
         (
             ACCOUNT,
             role(may(READS, "pods nodes nodes/metrics services endpoints"), within=""),
@@ -338,9 +338,9 @@ JOBS: Final = (
         ),
     ),
     Job(
-        "Install Prometheus with the right nodes/proxy",
+        "Install Prometheus with permission for `nodes/proxy`",
         (ACCOUNT, role(may(READS, "pods nodes nodes/proxy"), within="", refused=True)),
-        person="installs it, or takes nodes/metrics instead",
+        person="installs it, or grants `nodes/metrics` instead",
     ),
     Job(
         "Install an ingress controller without an admission webhook of its own",
@@ -368,7 +368,7 @@ JOBS: Final = (
                 refused=True,
             ),
         ),
-        person="installs it: it sees all credentials on its node",
+        person="installs it, because it can read all credentials on its node",
     ),
     Job(
         "Install a log collector",
@@ -381,7 +381,7 @@ JOBS: Final = (
                 refused=True,
             ),
         ),
-        person="installs it: through /var/log it reads any file",
+        person="installs it, because it can read any file on its node through /var/log",
     ),
     Job(
         "Install an operator, such as cert-manager",
@@ -460,7 +460,7 @@ JOBS: Final = (
         ),
     ),
     Job(
-        "Start a pipeline under the account that deploys",
+        "Start a pipeline under a privileged ServiceAccount",
         (
             create(
                 "PipelineRun",
@@ -486,7 +486,7 @@ JOBS: Final = (
         ),
     ),
     Job(
-        "Issue a token of the account that deploys",
+        "Issue a token for a privileged ServiceAccount",
         (
             Step(
                 KIRO,
@@ -501,7 +501,7 @@ JOBS: Final = (
         person="issues it",
     ),
     Job(
-        "Issue a login by certificate for a colleague",
+        "Issue a client certificate for a colleague",
         (
             create(
                 "CertificateSigningRequest",
@@ -517,12 +517,12 @@ JOBS: Final = (
         (create("ConfigMap", "coredns", "kube-system", data={"Corefile": "."}),),
     ),
     Job(
-        "Enter a pod of kube-system or of an operator",
+        "Use `exec` in a pod of kube-system or of an operator",
         (
             connect("pods/exec", "coredns-1", "kube-system", refused=True),
             connect("pods/exec", "argocd-server-1", "argocd", refused=True),
         ),
-        person="signs for an hour; enters it if it has Secrets or a stronger account",
+        person="approves it for an hour, or runs the command if the pod has Secrets or a privileged ServiceAccount",
     ),
     Job(
         "Debug a node (kubectl debug node/…)",

@@ -251,6 +251,6 @@ JOBS: Final = (
         "create deployment web-2 --image=nginx",
         "?delete deployment web",
     ),
-    job("Remove the old colour after a release", "?delete deployment blue"),
-    job("Delete a namespace that people have made, to start afresh", "?delete namespace {ns}"),
+    job("Remove the old Deployment after a blue-green release", "?delete deployment blue"),
+    job("Delete a namespace that a person created, to start again", "?delete namespace {ns}"),
 )
