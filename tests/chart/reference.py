@@ -34,10 +34,9 @@ Path_ = tuple[str, ...]
 
 _HEAD: Final = """\
 <!-- Generated from charts/countersign/values.yaml and values.schema.json by `make generate`. Do not edit. -->
+# Helm values
 
 <a id="values-of-the-chart"></a>
-
-# Helm values
 
 If you install the chart from a checkout, you must set `image.repository`. Every other value has a default. Helm rejects a misspelt name or an invalid value before it changes anything, and says what is allowed.
 

@@ -2,6 +2,7 @@
 that docs/security.md lists.
 """
 
+import json
 import re
 
 import pytest
@@ -36,6 +37,15 @@ def create_in_dry_run(cluster, collection, example):
 def test_configuration_example_is_accepted_unchanged(cluster, kind, collection):
     example = load_example(kind)
     assert create_in_dry_run(cluster, collection, example)["spec"] == example["spec"]
+
+
+def test_change_request_example_is_accepted_only_from_the_webhook(cluster):
+    example = json.dumps(load_example("ChangeRequest"))
+    create = ("create", "--dry-run=server", "--validate=strict", "-f", "-")
+    webhook = "--as=system:serviceaccount:countersign:countersign-webhook"
+    accepted = cluster.kubectl("admin", *create, webhook, stdin=example)
+    assert accepted.returncode == 0, accepted.stderr
+    assert "countersign-records" in cluster.kubectl("admin", *create, stdin=example).stderr
 
 
 def test_change_request_example_has_the_fields_of_a_real_one(cluster):
