@@ -39,11 +39,11 @@ html_css_files = ["site.css"]
 html_copy_source = False
 html_show_sphinx = False
 _COLOURS = {
-    "color-brand-primary": "#8a3b12",
-    "color-brand-content": "#8a3b12",
-    "color-brand-visited": "#8a3b12",
+    "color-brand-primary": "#2451c6",
+    "color-brand-content": "#2451c6",
+    "color-brand-visited": "#2451c6",
 }
-_BRIGHT = dict.fromkeys(_COLOURS, "#f0a06f")
+_BRIGHT = dict.fromkeys(_COLOURS, "#8fb0ff")
 html_theme_options = {
     "light_css_variables": {**_COLOURS, "sidebar-item-spacing-vertical": "0.3rem"},
     "dark_css_variables": _BRIGHT,
