@@ -5,8 +5,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Final
 
-from countersign.kube.document import JsonObject, items
-from countersign.presentation.request_view import RequestView, read_request
+from countersign.api.views import read_reviewer
+from countersign.kube.document import JsonObject
+from countersign.presentation.request_view import RequestView
 
 LEFT_OUT: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 """Matches a line of a change that was cut, and the line that stands for lines that were left out
@@ -26,17 +27,9 @@ def select_latest_rounds(requests: Iterable[RequestView]) -> list[RequestView]:
     return list({request.act: request for request in ordered}.values())
 
 
-def outcome_of(request: JsonObject) -> str:
-    return read_request(request).outcome
-
-
-def missing_of(request: JsonObject) -> list[str]:
-    return read_request(request).remaining_reviewers
-
-
 def reviewer_of(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:
     """The Reviewer with this username, or an empty object."""
-    return next((each for each in reviewers if username in items(each, "spec", "usernames")), {})
+    return next((each for each in reviewers if username in read_reviewer(each).usernames), {})
 
 
 def in_short(names: Sequence[str], most: int = 20, between: str = ", ") -> str:

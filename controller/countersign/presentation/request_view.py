@@ -17,8 +17,8 @@ from countersign.api.names import (
 )
 from countersign.api.outcomes import Outcome, Use
 from countersign.api.retention import Retention
-from countersign.api.status import read_cause, read_losses, read_retention
-from countersign.api.status_types import Cause, LossList
+from countersign.api.status import read_cause, read_conditions, read_losses, read_retention
+from countersign.api.status_types import Cause, LossList, StatusCondition
 from countersign.api.suspension import REQUEST_CONDITION
 from countersign.kube.document import JsonObject, canonical, items, mapping, strings, text
 from countersign.kube.times import parse_time
@@ -113,6 +113,7 @@ class ReviewView(NamedTuple):
 
 class RequestView(NamedTuple):
     name: str
+    uid: str
     resource_version: str
     created_at: datetime | None
     reason: str
@@ -138,6 +139,7 @@ class RequestView(NamedTuple):
     message: str
     cause: Cause | None
     settled_at: datetime | None
+    condition_reasons: frozenset[str]
     approved: int
     required: int
     """The quorum now, which may differ from the one at the request's creation."""
@@ -207,7 +209,7 @@ class RequestView(NamedTuple):
 def read_request(document: JsonObject) -> RequestView:
     spec, status = mapping(document, "spec"), mapping(document, "status")
     annotations = strings(document, "metadata", "annotations")
-    conditions = {text(each, "type"): each for each in items(status, "conditions")}
+    conditions = read_conditions(status)
     outcome = text(status, "outcome") or Outcome.PENDING.value
     approvals = tuple(
         ApprovalView(text(each, "reviewer"), _read_time(each, "at"))
@@ -216,6 +218,7 @@ def read_request(document: JsonObject) -> RequestView:
     settled = None if outcome == Outcome.PENDING else conditions.get("Settled")
     return RequestView(
         name=text(document, "metadata", "name"),
+        uid=text(document, "metadata", "uid"),
         resource_version=text(document, "metadata", "resourceVersion"),
         created_at=_read_time(document, "metadata", "creationTimestamp"),
         reason=annotations.get(ANNOTATION_REASON, ""),
@@ -236,7 +239,8 @@ def read_request(document: JsonObject) -> RequestView:
         outcome=outcome,
         message=text(status, "message"),
         cause=read_cause(status),
-        settled_at=_read_time(settled, "lastTransitionTime"),
+        settled_at=_parse_optional_time(settled.last_transition_time) if settled else None,
+        condition_reasons=frozenset(each.reason for each in conditions.values()),
         approved=mapping(status, "quorum").get("approved", len(approvals)),
         required=mapping(status, "quorum").get("required", spec.get("required", 1)),
         approvals=approvals,
@@ -244,7 +248,7 @@ def read_request(document: JsonObject) -> RequestView:
             tuple(items(status, "eligibleReviewers")) if "eligibleReviewers" in status else None
         ),
         confirmer=text(status, "confirmer"),
-        suspension=text(conditions.get(REQUEST_CONDITION), "message"),
+        suspension=conditions.get(REQUEST_CONDITION, StatusCondition()).message,
         is_counted="losses" in status,
         contents=tuple(
             ContentsView(resource, total, tuple(items(status, "review", "objectNames", resource)))
@@ -307,8 +311,12 @@ def _read_review(review: JsonObject) -> ReviewView:
     )
 
 
-def _read_time(tree: JsonObject | None, *path: str) -> datetime | None:
+def _read_time(tree: JsonObject, *path: str) -> datetime | None:
+    return _parse_optional_time(text(tree, *path))
+
+
+def _parse_optional_time(time: str) -> datetime | None:
     try:
-        return parse_time(text(tree, *path))
+        return parse_time(time)
     except ValueError:
         return None

@@ -17,6 +17,7 @@ from countersign.cli.terminal import Terminal
 from countersign.kube.document import Json, JsonObject, mapping, name_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
+from countersign.presentation.production import looks_like_production
 
 _REQUIRED: Final = 2
 _OWN_WORK: Final = "24h"
@@ -26,11 +27,6 @@ _TAKEN: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
 """Names of namespaces that cannot be the name of their environment, since another environment has
 it.
 """
-
-_PRODUCTION: Final = re.compile(
-    r"(?<![a-z])(?<!non[-_.])(?<!pre[-_.])(prod|production|prd)(?![a-z])", re.IGNORECASE
-)
-"""Matches a name or label of a namespace that looks like production."""
 
 _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
@@ -224,7 +220,7 @@ def coverage(cluster: Cluster, document: JsonObject, labels: Mapping[str, str]) 
     for each in map(parse_namespace, list_all(cluster, "namespaces")):
         if made.covers(each.meta.name, each.labels):
             covered.append(each.meta.name)
-        elif any(map(_PRODUCTION.search, (each.meta.name, *each.labels.values()))):
+        elif any(map(looks_like_production, (each.meta.name, *each.labels.values()))):
             missed.append(each.meta.name)
     selector = " ".join(f"{label}={value}" for label, value in labels.items())
     yield f"Namespaces selected by {selector}: {listed(covered, _SHOWN) or 'none yet'}"

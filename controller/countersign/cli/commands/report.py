@@ -31,6 +31,7 @@ from countersign.kube.document import JsonObject, items, mapping, name_of, text
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import in_words
+from countersign.presentation.request_view import read_request
 
 _EXAMPLES: Final = """\
   {program} report --since 24h
@@ -218,22 +219,16 @@ def _cases_in_cluster(cluster: Cluster, since: datetime) -> tuple[list[Case], li
     return [case_of(request) for request in items(requests, "items")], notes
 
 
-def case_of(request: JsonObject) -> Case:
+def case_of(document: JsonObject) -> Case:
     """From a ChangeRequest."""
-    outcome = text(request, "status", "outcome")
-    signed = [
-        datetime.fromisoformat(at)
-        for each in items(request, "status", "approvals")
-        if (at := text(each, "at"))
-    ]
-    requester = mapping(request, "spec", "requester")
+    request = read_request(document)
     return Case(
-        requester=_joined(requester, "agents") or text(requester, "username"),
-        environments=_joined(mapping(request, "spec"), "environments"),
-        asked=datetime.fromisoformat(text(request, "metadata", "creationTimestamp")),
-        approved=outcome in ("Approved", "Executed"),
-        rejected=outcome == "Rejected",
-        signed=max(signed, default=None),
+        requester=request.requester.short_name,
+        environments=", ".join(request.environments),
+        asked=request.created_at or EVER,
+        approved=request.outcome in ("Approved", "Executed"),
+        rejected=request.outcome == "Rejected",
+        signed=max((each.at for each in request.approvals if each.at), default=None),
     )
 
 

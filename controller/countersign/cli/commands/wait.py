@@ -14,7 +14,6 @@ from typing import Final
 
 from countersign.api.names import OUTDATED
 from countersign.api.outcomes import Outcome
-from countersign.api.status import read_cause, read_conditions
 from countersign.api.status_types import Cause
 from countersign.cli import child_process
 from countersign.cli.arguments import ask_for_dashes, command_parser, divided, kubectl_of
@@ -24,10 +23,10 @@ from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, items, mapping, name_of, text, uid_of
+from countersign.kube.document import JsonObject, items
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time
-from countersign.presentation.change_requests import in_short, missing_of, outcome_of
+from countersign.presentation.change_requests import in_short
+from countersign.presentation.request_view import RequestView, read_request
 
 EXPIRED: Final = 75
 REJECTED: Final = 77
@@ -103,16 +102,16 @@ def wait(
         )
 
     # A name returns once its request is deleted; a UID never does.
-    job = [*sorted(map(uid_of, requests)), "--", *command]
+    job = [*sorted(request.uid for request in requests), "--", *command]
     return once(job, work, terminal.say, started) if command else work()
 
 
-def _send(requests: Sequence[JsonObject], command: Sequence[str], terminal: Terminal) -> int:
+def _send(requests: Sequence[RequestView], command: Sequence[str], terminal: Terminal) -> int:
     """Reports what people have decided, and runs the command if they have approved."""
     for request in requests:
-        terminal.say(f"{name_of(request)}: {text(request, 'status', 'message')}")
+        terminal.say(f"{request.name}: {request.message}")
     status = max(
-        (_ENDS[Outcome(outcome_of(request))] for request in requests if _has_failed(request)),
+        (_ENDS[Outcome(request.outcome)] for request in requests if _has_failed(request)),
         default=0,
     )
     if status and all(map(_is_overtaken, requests)):
@@ -125,7 +124,7 @@ def _send(requests: Sequence[JsonObject], command: Sequence[str], terminal: Term
         )
     if status or not command:
         return status
-    if all(outcome_of(request) == Outcome.EXECUTED for request in requests):
+    if all(request.outcome == Outcome.EXECUTED for request in requests):
         terminal.say(
             "The command was not run: the approved change was already made. "
             "Check what is left to do. If your command is for another change, or was interrupted, run it directly, without `wait`."
@@ -136,17 +135,17 @@ def _send(requests: Sequence[JsonObject], command: Sequence[str], terminal: Term
 
 def _decided(
     cluster: Cluster,
-    requests: Sequence[JsonObject],
+    requests: Sequence[RequestView],
     terminal: Terminal,
     clock: Clock,
     *,
     progress: bool,
-) -> Sequence[JsonObject]:
+) -> Sequence[RequestView]:
     """These change requests, once people have decided on all, or one of them has failed.
 
     Raises CountersignError.
     """
-    names, uids = list(map(name_of, requests)), set(map(uid_of, requests))
+    names, uids = [each.name for each in requests], {each.uid for each in requests}
     shown = ""
     while True:
         try:
@@ -157,9 +156,9 @@ def _decided(
                 raise
             told = f"The API server does not respond. Still waiting, and retrying automatically: {error}"
         else:
-            if other := next((each for each in requests if uid_of(each) not in uids), None):
+            if other := next((each for each in requests if each.uid not in uids), None):
                 raise CountersignError(
-                    f"{name_of(other)} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
+                    f"{other.name} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
                 )
             if failed := [request for request in requests if _has_failed(request)]:
                 return failed
@@ -175,34 +174,33 @@ def _decided(
         time.sleep(_SECONDS)
 
 
-def _read(cluster: Cluster, names: Sequence[str]) -> Sequence[JsonObject]:
+def _read(cluster: Cluster, names: Sequence[str]) -> Sequence[RequestView]:
     found: JsonObject = cluster.read("get", CHANGE_REQUESTS, *names)
-    return items(found, "items") if len(names) > 1 else [found]
+    return list(map(read_request, items(found, "items") if len(names) > 1 else [found]))
 
 
-def _waits(request: JsonObject) -> bool:
-    return outcome_of(request) == Outcome.PENDING
+def _waits(request: RequestView) -> bool:
+    return request.outcome == Outcome.PENDING
 
 
-def _has_failed(request: JsonObject) -> bool:
-    return outcome_of(request) in _ENDS
+def _has_failed(request: RequestView) -> bool:
+    return request.outcome in _ENDS
 
 
-def _is_overtaken(request: JsonObject) -> bool:
+def _is_overtaken(request: RequestView) -> bool:
     """Whether it ended because its target or the rules have changed."""
-    status = mapping(request, "status")
-    reasons = {each.reason for each in read_conditions(status).values()}
-    return bool(reasons & {"NotNeeded", OUTDATED}) or read_cause(status) is Cause.TARGET_DELETED
+    return (
+        bool(request.condition_reasons & {"NotNeeded", OUTDATED})
+        or request.cause is Cause.TARGET_DELETED
+    )
 
 
-def _progress(request: JsonObject) -> str:
-    who = in_short(missing_of(request), between=" or ")
-    return f"{name_of(request)}: {text(request, 'status', 'message') or 'Waiting for approval.'}{f' Who can approve: {who}.' if who else ''}"
+def _progress(request: RequestView) -> str:
+    who = in_short(request.remaining_reviewers, between=" or ")
+    return f"{request.name}: {request.message or 'Waiting for approval.'}{f' Who can approve: {who}.' if who else ''}"
 
 
-def _is_late(requests: Sequence[JsonObject], clock: Clock) -> bool:
+def _is_late(requests: Sequence[RequestView], clock: Clock) -> bool:
     """Whether one that waits should have ended by now."""
-    ends = [
-        parse_time(text(request, "spec", "expiresAt")) for request in requests if _waits(request)
-    ]
+    ends = [request.expires_at for request in requests if _waits(request)]
     return bool(ends) and (clock.now() - min(ends)).total_seconds() > _LATE

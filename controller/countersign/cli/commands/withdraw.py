@@ -13,9 +13,9 @@ from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, username_of
 from countersign.cli.request_names import CHANGE_REQUESTS, find
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import JsonObject, items, name_of, text
+from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import outcome_of
+from countersign.presentation.request_view import RequestView, read_request
 
 _EXAMPLES: Final = """\
   {program} withdraw delete-namespace-shop-3f9a1c2e
@@ -45,7 +45,7 @@ def withdraw_command(arguments: Sequence[str]) -> int:
     cluster, terminal = kubectl_of(options), Terminal(sys.stdout)
     username = username_of(cluster)
     for name in options.names:
-        terminal.say(_withdraw(cluster, _find_request(cluster, name), username))
+        terminal.say(_withdraw(cluster, read_request(_find_request(cluster, name)), username))
     return 0
 
 
@@ -66,12 +66,10 @@ def _find_request(cluster: Cluster, name: str) -> JsonObject:
     return request
 
 
-def _withdraw(cluster: Cluster, request: JsonObject, username: str) -> str:
+def _withdraw(cluster: Cluster, request: RequestView, username: str) -> str:
     """What to tell. Raises CountersignError."""
-    name, outcome = name_of(request), outcome_of(request)
-    withdrawn_by = text(request, "metadata", "annotations", ANNOTATION_WITHDRAWN)
-    is_agents = bool(items(request, "spec", "requester", "agents"))
-    agent = text(request, "spec", "requester", "username") if is_agents else None
+    name, outcome, withdrawn_by = request.name, request.outcome, request.withdrawn_by
+    agent = request.requester.username if request.requester.agents else None
     if outcome == Outcome.APPROVED:
         raise CountersignError(
             f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
