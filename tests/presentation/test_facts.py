@@ -137,6 +137,13 @@ def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_creat
     assert [row.kind for row in list_resource_rows(request)] == ["Secret"]
 
 
+def test_an_agents_write_is_mentioned_even_if_the_history_has_lost_it():
+    status = looked_at(madeAt="2026-11-01T12:00:00Z", madeBy="dave", modifiedBy="kiro")
+    assert (
+        read_facts(make_deletion(status))["Created"] == "21 days ago by dave; written by agent kiro"
+    )
+
+
 def test_secrets_that_workloads_use_are_named():
     request = make_deletion(looked_at(secrets=["root-ca-key"]))
     assert list_resource_rows(request)[-1] == (

@@ -21,6 +21,12 @@ def print_text(terminal: Terminal, *parts: str, indent: int = 0) -> None:
         terminal.say(" " * indent, *map(_style, line))
 
 
+def print_truncated(terminal: Terminal, text: str, indent: int = 0) -> None:
+    """Print one line, so that the requester's text never begins a line of its own."""
+    line, width = "".join(_clean((text,))), max(terminal.width - indent, _MIN_TEXT_WIDTH)
+    terminal.say(" " * indent, line if _measure(line) <= width else _cut(line, width))
+
+
 def print_facts(terminal: Terminal, facts: Iterable[Fact], indent: int = 0) -> None:
     """Lines wrap inside their column, so that the requester's text cannot pass for another fact."""
     shown = [fact for fact in facts if fact.lines]

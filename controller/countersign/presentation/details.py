@@ -47,7 +47,6 @@ def list_details(request: RequestView, other_states: Iterable[str], now: datetim
         _describe_labels("Labels", review.labels),
         _describe_labels("Namespace labels", review.namespace_labels),
         Fact("Label changes", [describe_label_change(each, now) for each in review.label_changes]),
-        make_fact("Last agent write", review.modified_by and f"by {review.modified_by}"),
         make_fact("Username", request.requester.username if request.requester.agents else ""),
         make_fact("Other requests", others and f"{others}, by the same requester"),
         make_fact(

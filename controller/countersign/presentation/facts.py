@@ -79,6 +79,9 @@ def describe_usage(request: RequestView, now: datetime) -> Fact:
 def _describe_origin(request: RequestView, now: datetime) -> Fact:
     review = request.review
     creator = f" by {review.created_by}" if review.created_by else ""
+    # The history may have lost a change of labels, but the object keeps the agent's label.
+    if review.modified_by and review.created_by != request.requester.username:
+        creator += f"; written by agent {review.modified_by}"
     return make_fact(
         "Created", f"{ago(review.created_at, now)}{creator}" if review.created_at else ""
     )

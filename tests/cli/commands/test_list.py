@@ -228,11 +228,10 @@ def test_the_list_fits_the_terminal_and_keeps_every_fact(monkeypatch, width, is_
         "500 GiB, restorable",
         "kiro",
         "stale",
-        "0 of 1",
-        "24h",
     )
     places = [desk.shown.index(fact) for fact in facts]
     assert places == sorted(places)
+    assert all(fact in desk.shown for fact in ("0 of 1", "24h"))
 
 
 def test_one_namespace_is_one_piece_of_work(listed):

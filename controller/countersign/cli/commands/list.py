@@ -10,7 +10,7 @@ from typing import Final
 
 from countersign.cli.arguments import command_parser, flags_of, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, at_once, username_of
-from countersign.cli.layout import print_facts, print_table, print_text
+from countersign.cli.layout import print_table, print_text, print_truncated
 from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_command
 from countersign.cli.terminal import Terminal, write_document, yellow
 from countersign.kube.clock import SystemClock
@@ -18,15 +18,23 @@ from countersign.kube.document import items, name_of
 from countersign.presentation.batches import group_into_batches
 from countersign.presentation.change_requests import reviewer_of, select_latest_rounds
 from countersign.presentation.contents import may_hold_only_secrets
-from countersign.presentation.details import format_time_left
-from countersign.presentation.facts import REASON, REQUESTER, label_usage, quote_reason
+from countersign.presentation.details import format_progress, format_time_left
+from countersign.presentation.facts import (
+    DELETES,
+    REASON,
+    REQUESTER,
+    USAGE,
+    WARNING,
+    label_usage,
+    quote_reason,
+)
 from countersign.presentation.request_view import RequestView, read_request
 from countersign.presentation.severity import requires_typed_name, sort_by_severity
 from countersign.presentation.summary import abbreviate_effect, list_flags
-from countersign.presentation.text import Fact, Line, Strong, truncate
+from countersign.presentation.text import Line, Muted, Strong, truncate
 
 _PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
-_COLUMNS: Final = ("Name", "Warning", "Usage", "Deletes", REQUESTER, REASON, "Approvals", "Expires")
+_COLUMNS: Final = ("Name", WARNING, USAGE, DELETES, REQUESTER, REASON, "Approvals", "Expires")
 _MAX_REASON_LENGTH: Final = 100
 _NONE: Final = ("-",)
 _SECONDS: Final = 2.0
@@ -163,7 +171,7 @@ def _print_hint(hint: str, command: str, terminal: Terminal) -> None:
 def _print_section(
     title: str, requests: Sequence[RequestView], terminal: Terminal, now: datetime
 ) -> None:
-    """A table without its empty columns; where that is too wide, one block for each request."""
+    """A table without its empty columns; where that is too wide, three lines for each request."""
     print_text(terminal, Strong(title))
     rows = [dict(zip(_COLUMNS, _list_cells(each, now), strict=True)) for each in requests]
     columns = [name for name in _COLUMNS if name == REASON or any(row[name] for row in rows)]
@@ -171,11 +179,12 @@ def _print_section(
     if print_table(terminal, [name.upper() for name in columns], table, columns.index(REASON)):
         return
     for request, row in zip(requests, rows, strict=True):
-        terminal.say()
-        print_text(terminal, Strong(request.name))
-        row["Approvals"] += (", expires in ", *row.pop("Expires"))
-        facts = [Fact(name, [cell]) for name, cell in row.items() if cell and name != "Name"]
-        print_facts(terminal, facts, indent=2)
+        status = f"({format_progress(request)}, expires in {format_time_left(request, now)})"
+        print_text(terminal, Strong(request.name), " ", Muted(status))
+        cells = filter(None, (row[WARNING], row[USAGE], row[DELETES]))
+        print_text(terminal, *[part for cell in cells for part in ("; ", *cell)][1:], indent=2)
+        reason = "".join(row[REASON]) or "no reason given"
+        print_truncated(terminal, f"{request.requester.short_name}: {reason}", indent=2)
 
 
 def _list_cells(request: RequestView, now: datetime) -> list[Line]:

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from countersign.api.names import GROUP, MOST_AT_ONCE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
+from countersign.api.views import read_reviewer
 from countersign.cli.commands.show import number_row, print_batch, print_request
 from countersign.cli.kubectl import Cluster, KubectlError, at_once
 from countersign.cli.layout import print_facts, print_text
@@ -366,9 +367,8 @@ def _pieces(asked: Sequence[_Asked]) -> Iterator[Sequence[_Asked]]:
 
 def keys_for(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:
     """The registered keys that sign this verdict."""
-    return items(
-        reviewer, "spec", "confirmingKeys" if verdict is ReviewerVerdict.CONFIRM else "keys"
-    )
+    view = read_reviewer(reviewer)
+    return view.confirming_keys if verdict is ReviewerVerdict.CONFIRM else view.keys
 
 
 def listed(reviewer: JsonObject, verdict: ReviewerVerdict) -> str:

@@ -1,7 +1,7 @@
 """Selects what each page of the web UI shows."""
 
 from base64 import b64encode
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
 from itertools import islice
@@ -73,6 +73,7 @@ class Views:
     def __init__(self, book: Book, clock: Clock, host: str) -> None:
         self._book, self._clock = book, clock
         self._pending: Sequence[RequestView] = ()
+        self._by_severity: Sequence[RequestView] = ()
         self._inboxes: dict[str, _Inbox] = {}
         self._templates = create_environment(host)
 
@@ -92,9 +93,11 @@ class Views:
         pending = self._book.waiting()
         if pending is not self._pending:
             self._pending = pending
+            oldest_first = sorted(pending, key=lambda each: each.expires_at)
+            self._by_severity = sort_by_severity(oldest_first, self._clock.now())
             self._inboxes.clear()
         if me not in self._inboxes:
-            self._inboxes[me] = _build_inbox(me, pending, self._clock.now())
+            self._inboxes[me] = _build_inbox(me, self._by_severity)
         mine, batches, others = self._inboxes[me]
         matching = (_search(batch, search) for batch in batches)
         return _Inbox(
@@ -202,17 +205,19 @@ def _asks_for_name(request: RequestView, now: datetime) -> bool:
     return requires_typed_name(request, now) or may_hold_only_secrets(request)
 
 
-def _build_inbox(me: str, pending: Iterable[RequestView], now: datetime) -> _Inbox:
+def _build_inbox(me: str, by_severity: Sequence[RequestView]) -> _Inbox:
     own: list[RequestView] = []
     mine: list[RequestView] = []
     others: list[RequestView] = []
-    for request in sort_by_severity(sorted(pending, key=lambda each: each.expires_at), now):
+    for request in by_severity:
         if request.awaits_confirmation_by(me):
             own.append(request)
         else:
             (mine if me and request.awaits_approval_by(me) else others).append(request)
     batches = [*group_into_batches(own), *group_into_batches(mine)]
-    return _Inbox([*own, *mine], [sort_by_severity(batch, now) for batch in batches], others)
+    places = {request.name: place for place, request in enumerate(by_severity)}
+    ordered = [sorted(batch, key=lambda each: places[each.name]) for batch in batches]
+    return _Inbox([*own, *mine], ordered, others)
 
 
 def _list_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
