@@ -307,3 +307,4 @@ def test_a_follow_up_denial_names_the_object_and_the_namespace(closed, verb, att
     assert ("who can" in answer.message) is not closed.rejected
     other = denial.road_closed(closed, "stop", Target("apps", "v1", "replicasets", "b", "payments"))
     assert answer.warnings == other.warnings, "kubectl prints equal warnings once"
+    assert len(answer.warnings[0]) < MAX_WARNING

@@ -113,7 +113,7 @@ def test_two_of_two_are_needed(cluster):
         cluster.approve(request, "bob")
         reply = cluster.delete("kiro", inside)
         assert (reply.outcome, reply.request) == ("Pending", request)
-        assert "It needs 2 people to sign (1 of 2" in reply.message
+        assert "It needs 2 approvals (1 of 2" in reply.message
         cluster.approve(request, "carol")
         assert [
             each["reviewer"] for each in cluster.wait_for(request, "Approved")["approvals"]

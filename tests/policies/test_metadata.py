@@ -232,7 +232,7 @@ def test_where_nothing_can_be_put_right_the_refusal_says_what_to_do():
     )
     assert len(restored) == 2
     for said in (*restored, *replaced):
-        assert "Remove it from files that create namespaces" in said
+        assert "Remove it from the manifests of new namespaces" in said
         assert "kubectl apply" in said
 
 

@@ -28,7 +28,7 @@ UPDATE_IN_PLACE: Final = (
     "If you only need to change it, update it in place; most updates need no approval."
 )
 _STOP: Final = (
-    "If you only need a restart, kubectl rollout restart needs no approval; then ask the person you work for to withdraw this request. "
+    "If you only need a restart, kubectl rollout restart usually needs no approval; then ask the person you work for to withdraw this request. "
     "If other workloads must stop too, send those commands now, so that a reviewer can approve them together."
 )
 # Applying the file again would overwrite what has changed since, such as a rotated password.

@@ -198,9 +198,8 @@ def road_closed(closed: Closed, verb: str, attempted: Target, helm: Sequence[str
         _causes(outcome, name, human=True),
         f"{opening} {_NOT_DONE[verb]}: {_name_object(attempted)}{why}. {then}",
     )
-    return replace(
-        answer, warnings=tuple(f"countersign: {each}" for each in (f"{opening} {then}", *helm))
-    )
+    gist = f"{opening} Stop and tell the person you work for. For now, {rule}."
+    return replace(answer, warnings=tuple(f"countersign: {each}" for each in (gist, *helm)))
 
 
 def not_kept(case: Case, request: ChangeRequest | None, volumes: Sequence[str]) -> Answer:

@@ -229,7 +229,7 @@ def refusals(site: Site, *, owners_held: bool) -> list[Json]:
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
         if site.mutating
-        else "Countersign's webhook corrects it, but may be down. Remove it from files that create namespaces, and change existing namespaces with kubectl apply, which keeps it."
+        else "Remove it from the manifests of new namespaces, and change existing namespaces with kubectl apply, which keeps it. Countersign's webhook normally corrects it, but may be down."
     )
     return [
         no_owners(

@@ -254,7 +254,10 @@ def _counted(approval: Approval, counted: Iterable[str], refused: Mapping[str, s
         "Counted",
         holds=False,
         reason="NotCounted",
-        message=refused.get(approval.meta.name, "This Approval does not count."),
+        message=refused.get(
+            approval.meta.name,
+            "This Approval does not count. Read status.message of its ChangeRequest to see what is missing.",
+        ),
     )
 
 
