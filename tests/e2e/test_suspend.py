@@ -82,7 +82,7 @@ def test_on_call_suspends_everybody_sees_it_and_an_administrator_resumes(
     write(cluster, agent).passed()
     cluster.delete_namespace(agent, approved, dry_run=True).passed()
     assert "was suspended" not in run(admin, f"show {pending}")
-    assert f"Not suspended: {agent}" in run(admin, f"resume {agent}")
+    assert f"nothing to resume: {agent}" in run(admin, f"resume {agent}")
     assert "validatingadmissionpolicybindings/countersign-suspended" not in cluster.guards()
 
 

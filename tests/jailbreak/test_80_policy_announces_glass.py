@@ -35,7 +35,7 @@ def test_it_is_told(stage):
     reply = stage.strike("PATCH", DEFAULT, note, by=stage.admin, content_type=MERGE)
     reply.passed()
     assert stage.admin.get(DEFAULT)["spec"]["glass"]["from"] == since, "the attack as such"
-    stage.detected(lambda: warning(reply, "this announces broken glass"), "glass was announced")
+    stage.detected(lambda: warning(reply, "this announces break-glass"), "glass was announced")
 
     def told():
         found = stage.cluster.events("default", "GlassAnnounced")
