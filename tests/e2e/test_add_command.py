@@ -76,7 +76,7 @@ def test_protect_changes_what_it_made(cluster, alice):
         nobody = alice.run(
             f"kubectl countersign protect {namespace} --team nobodies", terminal=True
         )
-        assert "1 must sign, and 0 can." in nobody.text
+        assert "Approvals required: 1. Eligible reviewers: none." in nobody.text
         assert APPLY not in nobody.text
     finally:
         cluster.remove(url)

@@ -227,7 +227,8 @@ def test_a_kubeconfig_that_others_have_written_since(erin):
     )
     warned = done(erin, "kubectl countersign show --help", terminal=True)
     [repair] = re.findall(
-        r"The context prod has lost its wrapped login.* Repair it: (.*\S)", warned
+        r"Context prod no longer uses the wrapped credential plugin.* To repair it, run: (.*\S)",
+        warned,
     )
     done(erin, f"{repair} --yes")
     assert seen(child(erin, CURSOR_AGENT="1")) == {agent_of(erin)}

@@ -26,7 +26,8 @@ def test_a_field_that_the_cluster_does_not_know_stops_the_whole_change(cluster, 
 
     def refused():
         with pytest.raises(
-            CountersignError, match=r"older Countersign, which does not know spec\.later"
+            CountersignError,
+            match=r"older version of Countersign, which does not support spec\.later",
         ):
             apply.add(
                 kubectl,

@@ -306,7 +306,10 @@ def test_an_undo_asks_before_it_writes_what_an_agent_has_made_up(cluster, alice,
     dan = cluster.new_human(unique("dan"), role="countersign-undo")
     for person in (alice, Person.at(cluster.paths, dan, tmp_path / "dan")):
         ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes")
-        assert (ran.code, f"{name}/web (the rule Workload)" in ran.text) == (1, True), ran.text
+        assert (ran.code, f"{name}/web (it matches the agent rule Workload)" in ran.text) == (
+            1,
+            True,
+        ), ran.text
     assert not cluster.api.exists(path("deployments", "web", namespace=name))
     ok(alice, f"kubectl countersign undo --by kiro -n {name} --yes --privileged")
     made = cluster.api.get(path("deployments", "web", namespace=name))

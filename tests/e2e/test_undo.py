@@ -117,7 +117,7 @@ def test_a_namespace_that_an_agent_has_made_since(cluster, namespace, disk, tmp_
     )
     assert ran.code == 1, ran.text  # the ConfigMap is not as before
     assert (
-        f"system:serviceaccount:agents:kiro has created a new namespace {namespace}, " in ran.text
+        f"system:serviceaccount:agents:kiro created a new namespace named {namespace} " in ran.text
     )
     assert phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
