@@ -71,7 +71,7 @@ def test_people_on_call_delete_what_is_new_but_for_one_object(cluster, tmp_path)
             path("configmaps", namespace=name), manifest("ConfigMap", each)
         )
     wait_for_entries(cluster, name, 2)
-    assert "These would: --by " in run(dan, "undo --by kyro --yes")
+    assert "(number of changes): --by " in run(dan, "undo --by kyro --yes")
     run(dan, f"undo -n {name} --created --except cm/two --yes")
     found = [
         cluster.api.exists(path("configmaps", each, namespace=name)) for each in ("one", "two")
@@ -129,3 +129,16 @@ def test_helms_records_stay_right(cluster, alice, tmp_path, story):
     assert state() == ("good", False, ["deployed"])
     helm("alice", "upgrade", "--reuse-values")
     assert state() == ("good", False, ["superseded", "deployed"])
+
+
+def test_undo_names_who_approved_a_scale_to_zero(cluster, alice):
+    name = cluster.namespace("shop")
+    deployments = path("deployments", namespace=name)
+    cluster.api.create(deployments, deployment("web", replicas=2))
+    zero = {"spec": {"replicas": 0}}
+    request = cluster.patch("kiro", f"{deployments}/web/scale", zero).held()
+    cluster.approve(request)
+    cluster.patch("kiro", f"{deployments}/web/scale", zero).passed()
+    cluster.wait_for(request, "Executed")
+    waiting.until(lambda: " yes " in run(alice, f"changes -n {name}"), "the change is recorded")
+    assert f"may reverse what bob approved in {request}" in run(alice, f"undo -n {name} --yes")

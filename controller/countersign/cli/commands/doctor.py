@@ -53,6 +53,7 @@ from countersign.kube.document import (
     text,
 )
 from countersign.kube.words import listed
+from countersign.presentation.request_view import read_request
 from countersign.rbac.bypasses import BYPASSES
 
 _EXAMPLES: Final = """\
@@ -152,7 +153,7 @@ def examine(cluster: Cluster, now: datetime, checks: Sequence[ClusterCheck] = ()
         ),
         "countersign",
     )
-    avoid = {own_namespace, *(text(request, "spec", "target", "name") for request in approved)}
+    avoid = {own_namespace, *(read_request(request).target.name for request in approved)}
     absent = (
         {}
         if accounts is None

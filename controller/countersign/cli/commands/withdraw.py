@@ -13,7 +13,6 @@ from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, username_of
 from countersign.cli.request_names import CHANGE_REQUESTS, find
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.presentation.request_view import RequestView, read_request
 
@@ -49,21 +48,20 @@ def withdraw_command(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _find_request(cluster: Cluster, name: str) -> JsonObject:
+def _find_request(cluster: Cluster, name: str) -> RequestView:
     """A whole name means exactly that request, even if it has a later round.
 
     Raises CountersignError.
     """
     try:
-        request: JsonObject = cluster.read("get", CHANGE_REQUESTS, name.rpartition("/")[2])
+        return read_request(cluster.read("get", CHANGE_REQUESTS, name.rpartition("/")[2]))
     except KubectlError as error:
         if not error.not_found:
             raise
-        [found] = find(cluster, [name])
-        if isinstance(found, CountersignError):
-            raise found from None
-        return found
-    return request
+    [found] = find(cluster, [name])
+    if isinstance(found, CountersignError):
+        raise found
+    return read_request(found)
 
 
 def _withdraw(cluster: Cluster, request: RequestView, username: str) -> str:

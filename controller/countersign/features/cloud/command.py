@@ -39,9 +39,10 @@ from countersign.features.cloud.environment import (
     other_logins,
     without_logins,
 )
-from countersign.kube.document import JsonObject, items, name_of, text, uid_of
+from countersign.kube.document import JsonObject, name_of, text, uid_of
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import listed
+from countersign.presentation.request_view import read_request
 
 _RENEW, _RETRY, _BEHIND = 120.0, 30.0, 2.0  # seconds
 _REQUEST: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{8,}\b")
@@ -305,7 +306,7 @@ class Tokens:
         self.terminal.say(
             f"These cloud credentials require approval: {name}. Give this name to the person you work for, and leave this command running. Reviewers will see:"
         )
-        for line in items(request, "spec", "change", "lines"):
+        for line in read_request(request).change_lines:
             self.terminal.say(f"  {line}")
         return request
 

@@ -1,10 +1,12 @@
-"""What `undo` displays about a deletion's time."""
+"""What `undo` displays about a deletion's time, and about who approved a change."""
 
 import pytest
 
+from countersign.features.undo.cli.approved_changes import describe_approval
 from countersign.features.undo.cli.retained_records import Record, describe_deletion_time
 from countersign.features.undo.history.entry import DELETE, UPDATE, Entry, Place
 from countersign.kube.times import render_time
+from countersign.presentation.request_view import read_request
 from tests.support.objects import HOUR, KIRO, NOW
 
 SHOP = Place("", "v1", "namespaces", "", "shop")
@@ -42,3 +44,34 @@ def entry(hours, operation=DELETE, uid="shop-1"):
 )
 def test_the_deletion_time_comes_from_the_best_evidence(entries, volumes, shown):
     assert describe_deletion_time(RECORD, entries, volumes, NOW + 10 * HOUR) == shown
+
+
+def test_an_approved_deletion_names_its_reviewers():
+    assert describe_approval([entry(5)], [RECORD], []) == "bob approved its deletion"
+    assert describe_approval([entry(5, uid="another")], [RECORD], []) == ""
+
+
+@pytest.mark.parametrize(
+    ("change", "is_named"),
+    [
+        (entry(1, UPDATE), True),
+        (entry(-1, UPDATE), False),
+        (entry(3, UPDATE), False),
+        (entry(1, UPDATE)._replace(username="alice"), False),
+        (entry(1, UPDATE)._replace(place=SHOP._replace(name="mail")), False),
+    ],
+    ids=["approved", "before", "after", "other requester", "other object"],
+)
+def test_only_an_update_within_its_approval_names_the_reviewers(change, is_named):
+    settled = {"type": "Settled", "lastTransitionTime": render_time(NOW + 2 * HOUR)}
+    request = {
+        "metadata": {"name": "update-shop-1"},
+        "spec": {"target": TOLD["target"], "requester": {"username": KIRO}},
+        "status": {
+            "outcome": "Executed",
+            "approvals": [{"reviewer": "bob", "at": render_time(NOW)}],
+            "conditions": [settled],
+        },
+    }
+    note = describe_approval([change], [], [read_request(request)])
+    assert note == ("may reverse what bob approved in update-shop-1" if is_named else "")

@@ -471,28 +471,6 @@ def describe_deletion_time(
     return f"at most {in_one_unit(now - parse_time(text(record.told, 'approved')))} ago"
 
 
-def describe_approval(kept: Sequence[Record], changes: Sequence[Change]) -> str:
-    """Who approved these changes of one object, so that nobody reverts them unknowingly.
-
-    Empty if they needed no approval.
-    """
-    for record in kept:
-        approval, reviewers = record.signed, ", ".join(items(record.told, "signers"))
-        if not (approval and reviewers):
-            continue
-        approved_at = parse_time(text(record.told, "approved"))
-        for entry in (each.entry for each in changes):
-            if approval.has(entry):
-                return f"{reviewers} approved its deletion"
-            # An entry does not name its approval, so this may be another update in the same period.
-            if (entry.uid, entry.username) == (
-                text(record.target, "uid"),
-                approval.requester,
-            ) and approved_at <= entry.at <= approval.usable:
-                return f"may reverse a change that {reviewers} approved ({record.name})"
-    return ""
-
-
 def volumes_in_words(volumes: Sequence[JsonObject]) -> str:
     """How many, and how large together."""
     size = sum(bytes_in(text(each, "size")) for each in volumes) / 2**30

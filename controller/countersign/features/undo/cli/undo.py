@@ -4,7 +4,7 @@ away.
 
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -17,6 +17,7 @@ from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, at_once
 from countersign.cli.program_name import program
 from countersign.cli.terminal import Part, Terminal, bold, red, yellow
+from countersign.features.undo.cli.approved_changes import describe_approval, list_executed_requests
 from countersign.features.undo.cli.history_reader import (
     Choice,
     Store,
@@ -27,7 +28,6 @@ from countersign.features.undo.cli.report import not_copied, report
 from countersign.features.undo.cli.restore_claims import needed_first
 from countersign.features.undo.cli.retained_records import (
     Record,
-    describe_approval,
     describe_deletion_time,
     has_released,
     mark,
@@ -48,7 +48,7 @@ from countersign.features.undo.cli.selection import (
     unrecorded,
     with_helm_upgrades,
 )
-from countersign.features.undo.history.entry import DELETE
+from countersign.features.undo.history.entry import DELETE, Place
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.history.manifests import grants
 from countersign.features.undo.history.plan import WRITING, Action, Step
@@ -249,7 +249,7 @@ def undo(
             for each in steps
             if not record or each.action is not Action.BRING_BACK or _note(each)
         ],
-        [] if record else kept,
+        {} if record else _describe_approvals(cluster, steps, kept),
     )
     if not record and not any(each.action in WRITING for each in steps):
         terminal.say(
@@ -301,6 +301,19 @@ def _facts(
     yield "Retained until", [text(record.told, "until")]
 
 
+def _describe_approvals(
+    cluster: Cluster, steps: Sequence[Step], kept: Sequence[Record]
+) -> dict[Place, str]:
+    """For each step that writes, who approved what it reverses. Raises KubectlError."""
+    writing = [step for step in steps if step.action in WRITING]
+    reverts = any(step.action is Action.CHANGE_BACK for step in writing)
+    requests = list_executed_requests(cluster) if reverts else []
+    return {
+        step.place: describe_approval([each.entry for each in step.changes], kept, requests)
+        for step in writing
+    }
+
+
 def _name_step(step: Step) -> Part:
     name = _STEP_NAMES.get(step.action, step.action.value)
     return name if step.action in WRITING else yellow(name)
@@ -323,13 +336,12 @@ def _note(step: Step) -> str:
     )
 
 
-def _show(terminal: Terminal, steps: Sequence[Step], kept: Sequence[Record]) -> None:
-    """`kept`: the approvals to mention beside the steps that reverse them."""
+def _show(terminal: Terminal, steps: Sequence[Step], approvals: Mapping[Place, str]) -> None:
     rows = [
         (
             _name_step(each),
             each.place.words,
-            "; ".join(filter(None, (_note(each), describe_approval(kept, each.changes)))),
+            "; ".join(filter(None, (_note(each), approvals.get(each.place)))),
         )
         for each in steps
         if each.action is not Action.NOTHING
