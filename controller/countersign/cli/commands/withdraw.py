@@ -44,7 +44,7 @@ def withdraw_command(arguments: Sequence[str]) -> int:
     cluster, terminal = kubectl_of(options), Terminal(sys.stdout)
     username = username_of(cluster)
     for name in options.names:
-        terminal.say(_withdraw(cluster, read_request(_find_request(cluster, name)), username))
+        terminal.say(_withdraw(cluster, _find_request(cluster, name), username))
     return 0
 
 
