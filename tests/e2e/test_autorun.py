@@ -234,7 +234,7 @@ def test_a_kubeconfig_that_others_have_written_since(erin):
     assert seen(child(erin, CURSOR_AGENT="1")) == {agent_of(erin)}
     assert "Nothing to change." in done(erin, repair)
     done(erin, "kubectl config set-credentials sso --exec-env=REGION=north")
-    assert "Your login sso has changed" in done(
+    assert "Your kubeconfig user sso has changed" in done(
         erin, "kubectl countersign show --help", terminal=True
     )
     done(
