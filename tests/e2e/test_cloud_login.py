@@ -144,7 +144,7 @@ def test_the_other_ways_to_the_token(cluster, home, user):
     token(cluster, user, home).held()
     assert not token(cluster, user, home, dry_run=True).ok
     assert "with the audience" in token(cluster, user, home, audiences=["other"]).message
-    assert "tokens of 10m" in token(cluster, user, home, expirationSeconds=3600).message
+    assert "tokens that last 10m" in token(cluster, user, home, expirationSeconds=3600).message
     cluster.send(user, "POST", pods, pod(user, "deployer", volumes=PROJECTED)).held()
     cluster.send(user, "POST", f"{pods}/runs/exec", command="true", stdout="true").held()
     account, notes = (
