@@ -116,7 +116,7 @@ class Story:
         )
         ran = self._approve(self.alice)
         why = (
-            "alice is a sponsor of the agent" if self.plain else f"alice cannot sign {self.request}"
+            "alice is a sponsor of the agent" if self.plain else f"alice cannot approve {self.request}"
         )
         expect(ran.code != 0 and why in ran.text, f"alice was to be refused with “{why}”")
         expect(not self.cluster.approvals(self.request), "there was to be no approval")
@@ -132,9 +132,9 @@ class Story:
         for words in (
             (
                 f"{CLAIMS} volumes",
-                "every object in it",
+                "Restorable until",
                 f"load balancer {NAMESPACE}/api",
-                "bob signed",
+                "bob approved",
             )
             if not self.plain
             else ("condition met",)

@@ -23,6 +23,7 @@ _VOLATILE = (
     (re.compile(rf"(?:{_WEEKDAY},? )?\d{{1,2}} {_MONTH}(?: \d{{4}})?"), "DATE"),
     (re.compile(r"\b\d\d:\d\d(?::\d\d)?\b"), "TIME"),
     (re.compile(r"\b(?:\d+[smhd]){1,2}\b"), "AGE"),
+    (re.compile(r"just now|(?:AGE|\w+ (?:second|minute|hour)s?) ago"), "EARLIER"),
 )
 
 

@@ -13,6 +13,7 @@ from tests.docs.samples import Sample, find_answers, replace_samples
         ("delete-namespace-shop-3f9a1c2e   5s", "delete-namespace-shop-12345678  2m10s"),
         ("until 2 January, then\nlost", "until 26 December,\nthen lost"),
         ("LAST DEPLOYED: Sat Dec 26 03:10:28 2026", "LAST DEPLOYED: Mon Feb  1 23:00:00 2027"),
+        ("Checked just now.", "Checked 2 minutes ago."),
         ("first\n...\nlast", "first\nsecond\nthird\nlast"),
     ],
 )
