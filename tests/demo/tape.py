@@ -20,18 +20,15 @@ _HEIGHT = 32
 # Refused, signed, let through: the lines with which the picture's three commands end. Of the
 # refusal more follows.
 _MOMENTS = ("Error from server (Forbidden): ", "bob approved. ", 'namespace "payments" deleted')
-_SECONDS = 3
 _PROMPT = re.compile(r"\x00\n\x1b\[1m\w+\$")
 
-# For Rich. No font is fetched, and the moments appear one after another.
+# For Rich. No font is fetched.
 _SVG = """\
 <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {{width}} {{height}}" role="img" aria-label="{label}">
 <style>
 .{{unique_id}}-matrix {{{{ font: {{char_height}}px ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospace }}}}
 .{{unique_id}}-title {{{{ font: 18px sans-serif }}}}
 {{styles}}
-@media (prefers-reduced-motion: no-preference) {{{{ .{{unique_id}}-matrix {{{{ animation: play {seconds}s step-end }}}} }}}}
-@keyframes play {{{{ {frames} }}}}
 </style>
 <defs>
 <clipPath id="{{unique_id}}-clip-terminal"><rect width="{{terminal_width}}" height="{{terminal_height}}"/></clipPath>
@@ -100,20 +97,13 @@ def picture(cast: Path) -> str:
         force_terminal=True,
         color_system="truecolor",
     )
-    ends: list[int] = []
     for moment in _MOMENTS:
         command = next(command for command in commands if moment in command)
         end = command.find("\n", command.index(moment))
         text = Text.from_ansi(command if end < 0 else f"{command[:end]}\n...")
         console.print(text, end="\n" if moment is _MOMENTS[-1] else "\n\n")
-        ends.append((ends[-1] if ends else 0) + len(text.wrap(console, WIDTH)) + 1)
-    # Each moment hides those that follow it.
-    frames = " ".join(
-        f"{100 * at / len(ends):.0f}% {{{{ clip-path: inset(0 0 {100 - 100 * end / ends[-1]:.0f}% 0) }}}}"
-        for at, end in enumerate(ends)
-    )
     label = "An agent's deletion is denied, a reviewer approves it, and the same deletion succeeds"
-    template = _SVG.format(label=label, seconds=_SECONDS * len(ends), frames=frames)
+    template = _SVG.format(label=label)
     return console.export_svg(
         title="make demo", theme=MONOKAI, code_format=template, unique_id="demo"
     )
