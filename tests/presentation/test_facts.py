@@ -11,7 +11,7 @@ from countersign.presentation.contents import list_resource_rows
 from countersign.presentation.details import describe_status, format_status_message, list_details
 from countersign.presentation.facts import list_key_facts
 from countersign.presentation.request_view import read_request
-from countersign.presentation.severity import requires_typed_name, sort_by_severity
+from countersign.presentation.severity import is_routine, requires_typed_name, sort_by_severity
 from countersign.presentation.text import Alert
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title_with_cluster
@@ -118,6 +118,23 @@ def test_a_volume_that_the_operator_does_not_retain_is_lost():
     assert requires_typed_name(request, NOW)
 
 
+def test_a_disk_that_stays_is_not_called_deleted():
+    status = {
+        "losses": ["claim a/data, 500Gi, but its disk stays (Retain)"],
+        "kept": f"{WEEK}1 volume, 500 GiB.",
+    }
+    assert read_facts(make_deletion(status, *CLAIM))["Deletes"] == (
+        "Access to 500 GiB on 1 volume. The data stays on its disk (reclaim policy Retain). Restorable until 29 November."
+    )
+
+
+def test_a_request_with_a_warning_is_not_routine_even_if_it_needs_no_name():
+    suspended = {"conditions": [{"type": "AgentSuspended", "message": "bob suspended kiro."}]}
+    harmless, warned = make_deletion(looked_at()), make_deletion({**looked_at(), **suspended})
+    assert not requires_typed_name(warned, NOW)
+    assert (is_routine(harmless, NOW), is_routine(warned, NOW)) == (True, False)
+
+
 def test_a_deletion_that_was_not_counted_promises_nothing():
     assert read_facts(make_deletion({}))["Deletes"] == (
         "2 volumes. Not checked yet: assume that it cannot be restored. Permanently lost: 1 load balancer."
@@ -140,7 +157,8 @@ def test_a_namespace_that_only_looks_empty_is_flagged_unless_the_requester_creat
 def test_an_agents_write_is_mentioned_even_if_the_history_has_lost_it():
     status = looked_at(madeAt="2026-11-01T12:00:00Z", madeBy="dave", modifiedBy="kiro")
     assert (
-        read_facts(make_deletion(status))["Created"] == "21 days ago by dave; written by agent kiro"
+        read_facts(make_deletion(status))["Created"]
+        == "21 days ago by dave; modified by agent kiro"
     )
 
 

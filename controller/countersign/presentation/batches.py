@@ -2,7 +2,6 @@
 signature.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
@@ -11,10 +10,11 @@ from typing import Final, NamedTuple
 from countersign.api.names import MOST_AT_ONCE
 from countersign.api.outcomes import Use
 from countersign.kube.words import listed
-from countersign.presentation.change_requests import LEFT_OUT, ago
+from countersign.presentation.change_requests import LEFT_OUT, ago, registers_only_confirming_keys
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
+    USAGE,
     describe_follow_ups,
     describe_reason,
     describe_usage,
@@ -30,10 +30,6 @@ from countersign.presentation.text import Alert, Fact, Line, Muted, drop_empty, 
 from countersign.presentation.titles import format_title
 from countersign.presentation.warnings import list_warnings
 
-_CONFIRMING_KEY: Final = re.compile(
-    r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
-)
-"""Matches the lines that register a person, or a key, only to confirm that person's own changes."""
 _MAX_GAP: Final = timedelta(minutes=5)
 """Between two requests that belong to the same work."""
 
@@ -60,9 +56,7 @@ def is_batchable(request: RequestView) -> bool:
     """
     lines = request.change_lines
     if request.target.is_countersign_resource:
-        return any("confirmingKeys" in line for line in lines) and all(
-            map(_CONFIRMING_KEY.fullmatch, lines)
-        )
+        return registers_only_confirming_keys(request)
     is_small_update = (
         request.operation == "UPDATE"
         and not request.target.is_namespace
@@ -132,7 +126,7 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         make_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
         describe_reason(requests[0]) if is_one_reason else Fact("", []),
         describe_follow_ups(list(requests)),
-        make_fact("Checked", ago(min(checked), now) if checked else ""),
+        make_fact(USAGE, f"Checked {ago(min(checked), now)}." if checked else ""),
     )
     return Batch(format_batch_title(requests), rows, shared)
 

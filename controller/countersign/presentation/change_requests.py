@@ -14,6 +14,10 @@ LEFT_OUT: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 (signatures/statement.py).
 """
 
+_CONFIRMING_KEY: Final = re.compile(
+    r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
+)
+"""Matches the lines that register a person, or a key, only to confirm that person's own changes."""
 _HALF_A_YEAR: Final = 182
 
 
@@ -25,6 +29,13 @@ def select_latest_rounds(requests: Iterable[RequestView]) -> list[RequestView]:
     """
     ordered = sorted(requests, key=lambda request: request.round)
     return list({request.act: request for request in ordered}.values())
+
+
+def registers_only_confirming_keys(request: RequestView) -> bool:
+    lines = request.change_lines
+    return any("confirmingKeys" in line for line in lines) and all(
+        map(_CONFIRMING_KEY.fullmatch, lines)
+    )
 
 
 def reviewer_of(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:

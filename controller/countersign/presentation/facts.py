@@ -81,7 +81,7 @@ def _describe_origin(request: RequestView, now: datetime) -> Fact:
     creator = f" by {review.created_by}" if review.created_by else ""
     # The history may have lost a change of labels, but the object keeps the agent's label.
     if review.modified_by and review.created_by != request.requester.username:
-        creator += f"; written by agent {review.modified_by}"
+        creator += f"; modified by agent {review.modified_by}"
     return make_fact(
         "Created", f"{ago(review.created_at, now)}{creator}" if review.created_at else ""
     )
@@ -93,7 +93,8 @@ def describe_deletion(request: RequestView, now: datetime) -> Fact:
         return Fact(DELETES, [])
     lines: list[Line] = [(found.ended,)] if found.ended else []
     if found.data:
-        lines.append((Strong(f"{found.data}."), " ", *_describe_data_recovery(found)))
+        what = f"Access to {found.data}." if found.are_disks_retained else f"{found.data}."
+        lines.append((Strong(what), " ", *_describe_data_recovery(found)))
     elif not found.is_known:
         lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
     if found.lost:
@@ -107,8 +108,8 @@ def _describe_data_recovery(found: Recoverability) -> Line:
     if not found.is_known:
         return (Alert("Not checked yet:"), " assume that it cannot be restored.")
     if found.are_disks_retained:
-        restorable = f"Restorable {found.deadline}. " if found.is_data_restorable else ""
-        return (f"{restorable}The disk is not deleted (reclaim policy Retain).",)
+        restorable = f" Restorable {found.deadline}." if found.is_data_restorable else ""
+        return (f"The data stays on its disk (reclaim policy Retain).{restorable}",)
     if found.is_data_restorable:
         return (f"Restorable {found.deadline}, then lost.",)
     return (Alert("Permanently lost."),)
@@ -129,7 +130,11 @@ def _describe_objects(request: RequestView, found: Recoverability) -> list[Line]
     emphasis = str if found.data else Strong
     lines: list[Line] = [(emphasis(f"{objects or 'No workloads or Services'}."), restorable)]
     if target.kind == "services" and request.load_balancers:
-        lines.append(("The approval also allows changing its type, which releases the address.",))
+        lines.append(
+            (
+                "Changing its type, such as to ClusterIP, also loses the address, so this approval covers that too.",
+            )
+        )
     if not target.is_namespace:
         return lines
     if may_hold_only_secrets(request):

@@ -35,6 +35,16 @@ def requires_typed_name(request: RequestView, now: datetime) -> bool:
     )
 
 
+def is_routine(request: RequestView, now: datetime) -> bool:
+    """Whether nothing about the request is shown in red."""
+    return not (
+        requires_typed_name(request, now)
+        or list_warnings(request, now)
+        or may_hold_only_secrets(request)
+        or request.also_tried
+    )
+
+
 def list_accepted_names(request: RequestView) -> tuple[str, str]:
     return request.target.name, request.target.full_name
 
@@ -46,7 +56,7 @@ def rank_severity(request: RequestView, now: datetime) -> tuple[int, ...]:
         not find_production_signs(request),
         _USE_ORDER[get_use(request) or Use.UNUSED],
         not (list_warnings(request, now) or requires_typed_name(request, now)),
-        not may_hold_only_secrets(request),
+        is_routine(request, now),
         -request.volumes - request.load_balancers,
     )
 

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.kube.words import listed
-from countersign.presentation.change_requests import LEFT_OUT, ago
+from countersign.presentation.change_requests import LEFT_OUT, ago, registers_only_confirming_keys
 from countersign.presentation.cloud import describe_credential_expiry
 from countersign.presentation.production import find_production_signs
 from countersign.presentation.request_view import LabelChangeView, RequestView
@@ -59,7 +59,11 @@ def _warn_about_target(request: RequestView, now: datetime) -> Iterator[RequestW
 
 def _warn_about_change(request: RequestView, now: datetime) -> Iterator[RequestWarning]:
     target = request.target
-    if target.is_countersign_resource and target.resource in _PROTECTION_CHANGES:
+    if (
+        target.is_countersign_resource
+        and target.resource in _PROTECTION_CHANGES
+        and not registers_only_confirming_keys(request)
+    ):
         headline, detail = _PROTECTION_CHANGES[target.resource]
         yield RequestWarning(headline, (detail,))
     # An update of a namespace only needs approval if it leaves an environment.

@@ -17,7 +17,6 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import items, name_of
 from countersign.presentation.batches import group_into_batches
 from countersign.presentation.change_requests import reviewer_of, select_latest_rounds
-from countersign.presentation.contents import may_hold_only_secrets
 from countersign.presentation.details import format_progress, format_time_left
 from countersign.presentation.facts import (
     DELETES,
@@ -29,7 +28,7 @@ from countersign.presentation.facts import (
     quote_reason,
 )
 from countersign.presentation.request_view import RequestView, read_request
-from countersign.presentation.severity import requires_typed_name, sort_by_severity
+from countersign.presentation.severity import is_routine, sort_by_severity
 from countersign.presentation.summary import abbreviate_effect, list_flags
 from countersign.presentation.text import Line, Muted, Strong, truncate
 
@@ -156,7 +155,7 @@ def _suggest_batches(requests: Sequence[RequestView], now: datetime) -> list[lis
     """A command to copy invites approval, so it only names requests that are alike and harmless."""
     by_reason: dict[str, list[RequestView]] = {}
     for request in requests:
-        if not requires_typed_name(request, now) and not may_hold_only_secrets(request):
+        if is_routine(request, now):
             by_reason.setdefault(request.reason, []).append(request)
     return [batch for alike in by_reason.values() for batch in group_into_batches(alike)]
 

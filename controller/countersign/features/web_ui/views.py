@@ -30,7 +30,7 @@ from countersign.presentation.facts import (
 from countersign.presentation.printable import printable
 from countersign.presentation.recoverability import format_deadline
 from countersign.presentation.request_view import RequestView, read_request
-from countersign.presentation.severity import requires_typed_name, sort_by_severity
+from countersign.presentation.severity import is_routine, requires_typed_name, sort_by_severity
 from countersign.presentation.summary import list_flags, summarize_effect
 from countersign.presentation.text import Line
 from countersign.presentation.timeline import build_timeline
@@ -136,7 +136,9 @@ class Views:
         parts: dict[str, Any]
         if requests[1:]:
             batch = describe_batch(requests, now)
-            template, parts = "batch.html", {"title": batch.title, "batch": batch}
+            routine = {each.name for each in requests if is_routine(each, now)}
+            template = "batch.html"
+            parts = {"title": batch.title, "batch": batch, "routine": routine}
         else:
             template, parts = "request.html", self._describe_request(first, now)
         return self.show(

@@ -224,7 +224,7 @@ async function keepFollowing(form) {
   if (rows.length) {
     form.addEventListener("change", count);
     one(".select")?.addEventListener("click", () => {
-      for (const row of rows) if ("harmless" in box(row).dataset && takes(row, "Approve")) box(row).checked = true;
+      for (const row of rows) if ("routine" in box(row).dataset && takes(row, "Approve")) box(row).checked = true;
       count();
     });
     count();
