@@ -154,8 +154,7 @@ def test_doctor_recognises_the_warning_of_audit_mode(own, plugin):
         finding = plugin.doctor()["findings"][0]["message"]
     finally:
         set_mode("Enforce")
-    assert "Audit" in finding
-    assert "recorded" in finding
+    assert "is in Audit mode. An agent's deletion is recorded" in finding
 
 
 @each_release

@@ -12,7 +12,7 @@ from countersign.api.protected_kinds import NAMESPACES, SCALED, SERVICES
 from countersign.api.types import Approval, ChangeRequest
 from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import Address
-from countersign.kube.document import JsonObject, text
+from countersign.kube.document import JsonObject
 from countersign.operator.reports import News
 from countersign.presentation.facts import (
     describe_deletion,
@@ -36,18 +36,18 @@ def news_of(
     """`reason`: the reason that the agent gave, or "". `page`: the host on which people sign with
     passkeys, or "".
     """
-    outcome = text(status, "outcome")
     what, link = harmless(_what(request)), _link(request, page)
     view = read_request({**render_change_request(request), "status": status})
+    outcome = view.outcome
     fate = _sentences([describe_deletion(view, now)])
     if outcome == Outcome.EXECUTED and view.is_deletion:
         undo = describe_undo(view, now)
         return News(
             f"{_deleted(request)}: {what.partition(' ')[2]}",
-            "\n".join([harmless(text(status, "message")), *fate, *undo, *link]),
+            "\n".join([harmless(view.message), *fate, *undo, *link]),
         )
     if outcome != Outcome.PENDING:
-        return News(f"{outcome}: {what}", "\n".join([harmless(text(status, "message")), *link]))
+        return News(f"{outcome}: {what}", "\n".join([harmless(view.message), *link]))
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
