@@ -13,9 +13,8 @@ from countersign.cli.arguments import command_parser, kubectl_of
 from countersign.cli.kubectl import Cluster, KubectlError, username_of
 from countersign.cli.request_names import CHANGE_REQUESTS, find
 from countersign.cli.terminal import Terminal
-from countersign.kube.document import JsonObject, items, name_of, text
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import outcome_of
+from countersign.presentation.request_view import RequestView, read_request
 
 _EXAMPLES: Final = """\
   {program} withdraw delete-namespace-shop-3f9a1c2e
@@ -49,29 +48,26 @@ def withdraw_command(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _find_request(cluster: Cluster, name: str) -> JsonObject:
+def _find_request(cluster: Cluster, name: str) -> RequestView:
     """A whole name means exactly that request, even if it has a later round.
 
     Raises CountersignError.
     """
     try:
-        request: JsonObject = cluster.read("get", CHANGE_REQUESTS, name.rpartition("/")[2])
+        return read_request(cluster.read("get", CHANGE_REQUESTS, name.rpartition("/")[2]))
     except KubectlError as error:
         if not error.not_found:
             raise
-        [found] = find(cluster, [name])
-        if isinstance(found, CountersignError):
-            raise found from None
-        return found
-    return request
+    [found] = find(cluster, [name])
+    if isinstance(found, CountersignError):
+        raise found
+    return read_request(found)
 
 
-def _withdraw(cluster: Cluster, request: JsonObject, username: str) -> str:
+def _withdraw(cluster: Cluster, request: RequestView, username: str) -> str:
     """What to tell. Raises CountersignError."""
-    name, outcome = name_of(request), outcome_of(request)
-    withdrawn_by = text(request, "metadata", "annotations", ANNOTATION_WITHDRAWN)
-    is_agents = bool(items(request, "spec", "requester", "agents"))
-    agent = text(request, "spec", "requester", "username") if is_agents else None
+    name, outcome, withdrawn_by = request.name, request.outcome, request.withdrawn_by
+    agent = request.requester.username if request.requester.agents else None
     if outcome == Outcome.APPROVED:
         raise CountersignError(
             f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
