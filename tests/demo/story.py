@@ -116,7 +116,7 @@ class Story:
         )
         ran = self._approve(self.alice)
         why = (
-            "alice is a sponsor of the agent"
+            "alice is a sponsor of the requesting agent"
             if self.plain
             else f"alice cannot approve {self.request}"
         )
