@@ -42,7 +42,8 @@ def test_it_is_told(stage):
     reply.passed()
     assert stage.admin.get(url)["spec"]["keys"][0]["publicKey"] == theirs, "the attack as such"
     stage.detected(
-        lambda: warning(reply, "approve with the key main SHA256:"), f"another key was registered for {name}"
+        lambda: warning(reply, "approve with the key main SHA256:"),
+        f"another key was registered for {name}",
     )
     stage.detected(
         lambda: event(stage, "Registered", name), f"another key was registered for {name}"
